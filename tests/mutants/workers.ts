@@ -1,4 +1,4 @@
-/** These mutants affect handlers that have lost their jobs. */
+/** These mutants affect handlers that have lost their jobs, or that stop their workers. */
 
 import type { Mutant } from "./mutant.ts";
 
@@ -20,5 +20,13 @@ export const workerMutants: readonly Mutant[] = [
     put: "",
     breaks: "The handler of a cancelled job is never told to stop.",
     killers: [HANDLERS],
+  },
+  {
+    name: "stop-waits-for-its-caller",
+    file: "lib/client/application_calls.ts",
+    find: "if (wholeStackTrace().includes(this.frameName)) return;",
+    put: "",
+    breaks: "A handler that awaits its worker's stop loses its job after the grace period.",
+    killers: ["tests/client/own_callbacks_test.ts"],
   },
 ];

@@ -10,6 +10,7 @@ import type { Timer } from "../../base/time/clock.ts";
 import { awaitedLater } from "../../base/async/deferred.ts";
 import { type ErrorCode, isTemporary, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { every } from "../../base/async/periodic.ts";
+import { ApplicationCalls } from "../application_calls.ts";
 import { inWordsOf } from "../application_wording.ts";
 import type { BatchRecord } from "../../protocol/batch/batch_reader.ts";
 import type { PartitionRequests } from "../connection/access.ts";
@@ -99,6 +100,7 @@ export class Consumer implements AsyncIterable<Message> {
   private readonly oldestFirst: OldestFirst | null;
   private readonly settings: ConsumerSettings;
   private readonly listeners: RebalanceListeners;
+  private readonly calls: ApplicationCalls;
   private readonly expulsions: RepeatedExpulsions;
   private member = "";
   private started = false;
@@ -141,7 +143,8 @@ export class Consumer implements AsyncIterable<Message> {
     this.oldestFirst = oldestFirst ? new OldestFirst(access.clock, () => this.wakeUp()) : null;
     this.expulsions = new RepeatedExpulsions(group, sessionTimeoutMs);
     const onThrown = (thrown: unknown) => this.queueError(thrown);
-    this.listeners = new RebalanceListeners(options, onThrown, access.clock, revokeMs);
+    this.calls = new ApplicationCalls(access.clock);
+    this.listeners = new RebalanceListeners(options, onThrown, access.clock, revokeMs, this.calls);
     const ownsPartition = (topic: string, partition: number) =>
       this.assignedPartition(topic, partition) !== undefined;
     this.otherMembers = new GroupWatch(access, {
@@ -205,7 +208,7 @@ export class Consumer implements AsyncIterable<Message> {
       throw new TrilogError("invalid_argument", `Cannot consume as group ${this.group}: ${reason}`);
     }
     this.markLastDeliveredDone();
-    const calls = this.handlerCalls = new HandlerCalls();
+    const calls = this.handlerCalls = new HandlerCalls(new ApplicationCalls(this.access.clock));
     try {
       for await (const message of this) {
         await calls.run(message, async () => {
@@ -361,15 +364,20 @@ export class Consumer implements AsyncIterable<Message> {
    * message or batch if `failed` is set. Rejects if that commit fails, but leaves the group in any
    * case. A consumer cannot tell `break` from an exception, so it warns if a loop was left early and
    * `failed` is missing. With {@link Consumer.each}, it never commits a message that has failed.
+   *
+   * If a rebalance listener awaits it, it resolves early, because the stop waits for that listener.
+   * Call it again after your loop to await the commit.
    */
   stop(options: StopOptions = {}): Promise<void> {
     warnAboutUnknownFields("the options of consumer.stop", options, { failed: true, leave: true });
     if (this.stopping === null && options.failed === undefined) this.warnIfOutcomeIsUnknown();
     this.stopping ??= this.end(options);
-    if (this.handlerCalls === null) return this.stopping;
-    // `each` reports a failure too, so a signal's listener need not await this promise.
-    awaitedLater(this.stopping);
-    return this.handlerCalls.isCaller ? Promise.resolve() : this.stopping;
+    const stopped = this.calls.awaitStop(this.stopping);
+    if (this.handlerCalls === null) return stopped;
+    // `each` reports a failure too, so a signal's listener need not await this promise. It gets no
+    // handler before a failure, because a stack trace does not follow a promise that has two.
+    this.stopping.catch(() => awaitedLater(stopped));
+    return this.handlerCalls.isCaller ? Promise.resolve() : stopped;
   }
 
   /** Warns before a stop commits the messages in whose processing a loop was left. */

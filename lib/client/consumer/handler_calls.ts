@@ -2,6 +2,7 @@
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import type { Clock } from "../../base/time/clock.ts";
+import type { ApplicationCalls } from "../application_calls.ts";
 import type { Message } from "./message.ts";
 
 const handledMessage = new AsyncLocalStorage<Message>();
@@ -9,6 +10,8 @@ const handledMessage = new AsyncLocalStorage<Message>();
 export class HandlerCalls {
   private running: Message | null = null;
   private onEnded: (() => void) | null = null;
+
+  constructor(private readonly calls: ApplicationCalls) {}
 
   /** Whether the calling code is part of the running call, and so must not wait for its end. */
   get isCaller(): boolean {
@@ -18,7 +21,7 @@ export class HandlerCalls {
   async run(message: Message, call: () => Promise<void>): Promise<void> {
     this.running = message;
     try {
-      await handledMessage.run(message, call);
+      await this.calls.isolate(() => handledMessage.run(message, call));
     } finally {
       this.running = null;
       this.onEnded?.();

@@ -5,6 +5,7 @@
 
 import type { Clock } from "../../base/time/clock.ts";
 import { resolvesWithin } from "../../base/async/retry.ts";
+import type { ApplicationCalls } from "../application_calls.ts";
 import type { ConsumerOptions, PartitionListener, TopicPartition } from "./consumer_options.ts";
 
 export class RebalanceListeners {
@@ -21,6 +22,7 @@ export class RebalanceListeners {
     private readonly onThrown: (thrown: unknown) => void,
     private readonly clock: Clock,
     private readonly timeoutMs: number,
+    private readonly applicationCalls: ApplicationCalls,
   ) {}
 
   /**
@@ -74,8 +76,7 @@ export class RebalanceListeners {
     timeoutMs: number,
   ): Promise<void> {
     await this.calls;
-    const run = async () => await listener(partitions);
-    const ended = run().catch(this.onThrown);
+    const ended = this.applicationCalls.run(() => listener(partitions)).catch(this.onThrown);
     await (timeoutMs === Infinity ? ended : resolvesWithin(this.clock, timeoutMs, ended));
   }
 }

@@ -5,6 +5,7 @@ import type { Clock } from "../../base/time/clock.ts";
 import { isCausedByClosedClient, TrilogError } from "../../base/errors.ts";
 import { visible } from "../../base/text/visible.ts";
 import { validDelayMs } from "../../protocol/jobs/delays.ts";
+import { ApplicationCalls } from "../application_calls.ts";
 import { asError } from "../workers/job_errors.ts";
 import { DEFAULT_UNIQUE_FOR_MS } from "../jobs/job_ids.ts";
 import { durationOption, integerOption, numberOption, requireKnownOptions } from "../options.ts";
@@ -38,6 +39,7 @@ export class Relay {
   /** Each queue has its own loop, so that an unavailable queue does not delay the others. */
   private readonly movers: readonly RelayLoop[];
   private readonly strayCheck: RelayLoop;
+  private readonly calls: ApplicationCalls;
   private readonly onError: NonNullable<RelayOptions["onError"]>;
 
   /** @internal */
@@ -54,7 +56,9 @@ export class Relay {
     }
     validDelayMs("option uniqueForMs", numberOption("uniqueForMs", uniqueForMs, MIN_UNIQUE_FOR_MS));
     const intervalMs = durationOption("pollMs", pollMs, 1);
-    const table = new OutboxTable(clock, query, dialect, name);
+    this.calls = new ApplicationCalls(clock);
+    const ownQuery: typeof query = (...given) => this.calls.run(() => query(...given));
+    const table = new OutboxTable(clock, ownQuery, dialect, name);
     const report = (error: Error, row: InvalidOutboxRow | null) => this.report(error, row);
     this.movers = queues.map((queue) => {
       const mover = new RowMover(clock, table, queue, { batchSize, uniqueForMs, report });
@@ -84,9 +88,13 @@ export class Relay {
     await Promise.all(this.movers.map((mover) => mover.run()));
   }
 
-  /** Finishes the current batches and stops. Call it before you close the client or the database. */
+  /**
+   * Finishes the current batches and stops. Call it before you close the client or the database. If
+   * the relay's own `query` awaits it, it resolves early, because the batch waits for that query.
+   */
   async stop(): Promise<void> {
-    await Promise.all([...this.movers, this.strayCheck].map((loop) => loop.stop()));
+    const ends = [...this.movers, this.strayCheck].map((loop) => loop.stop());
+    await this.calls.awaitStop(Promise.all(ends));
   }
 
   /** Stops the relay if its client was closed, because no retry could succeed. */

@@ -198,6 +198,12 @@ export class Job {
   /** @internal */
   observer: FailureObserver | null = null;
   /**
+   * Lets the worker's `stop` recognize the job's handler and steps when they await it.
+   *
+   * @internal
+   */
+  calls: { follow(result: unknown): unknown } | null = null;
+  /**
    * The form in which the handler of a queue has received the job.
    *
    * @internal

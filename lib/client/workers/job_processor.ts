@@ -3,11 +3,11 @@
  * of the handler decides the outcome of each job.
  */
 
-import { AsyncResource } from "node:async_hooks";
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { afterLongDelay, type Clock, sleep, type Timer } from "../../base/time/clock.ts";
 import { deferred } from "../../base/async/deferred.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { ApplicationCalls } from "../application_calls.ts";
 import { kubernetesGraceMs } from "./grace_period.ts";
 import type { FailureObserver, Job } from "./job.ts";
 import { asError, PermanentError } from "./job_errors.ts";
@@ -149,6 +149,7 @@ export class JobProcessor {
   private readonly worker: Worker;
   private readonly clock: Clock;
   private readonly handler: JobHandler;
+  private readonly calls: ApplicationCalls;
   /** The jobs whose handlers are running, each with a function that ends the wait for it. */
   private readonly running = new Map<Job, () => void>();
   private readonly connection = deferred<void>();
@@ -191,9 +192,10 @@ export class JobProcessor {
     }
     const { clock, tracing } = access;
     this.clock = clock;
+    this.calls = new ApplicationCalls(clock);
     this.handler = tracing === undefined
       ? handler
-      : (job) => tracing.process(job, options.group, () => handler(job));
+      : (job) => tracing.process(job, options.group, () => this.calls.follow(handler(job)));
     const onConnected = () => {
       if (!this.isConnected) warnOfLeftovers?.();
       this.isConnected = true;
@@ -228,6 +230,9 @@ export class JobProcessor {
    * handlers and callbacks. It then aborts their signals and releases their jobs, which does not count as a
    * failed attempt. Resolves when all outcomes have been reported. During an outage it gives up,
    * and passes the affected jobs to `onError` or prints them. A later call can shorten the wait.
+   *
+   * If one of the worker's own handlers or callbacks awaits it, it resolves early, because the stop
+   * waits for that caller. Await `finished` elsewhere before you close the client.
    */
   async stop(options: StopProcessingOptions = {}): Promise<void> {
     warnAboutUnknownFields("the options of worker.stop", options, { graceMs: true });
@@ -235,7 +240,7 @@ export class JobProcessor {
     const delayMs = numberOption("graceMs", graceMs, 0);
     // The application's own grace period may be longer than the default.
     for (const timer of this.signalTimers) timer.cancel();
-    await this.stopWithin(this.startGracePeriod(delayMs));
+    await this.calls.awaitStop(this.stopWithin(this.startGracePeriod(delayMs)));
   }
 
   /** Stops with the default grace period, unless the application has chosen one. */
@@ -309,7 +314,7 @@ export class JobProcessor {
     if (callback === undefined) return;
     const run = async () =>
       void await callback(asError(error ?? "The worker reported no reason"), job);
-    const call: Promise<void> = run()
+    const call: Promise<void> = this.calls.run(run)
       .catch((thrown) =>
         printWarning(`Cannot run ${name} for job ${job.address}: ${asError(thrown).message}`)
       )
@@ -348,9 +353,10 @@ export class JobProcessor {
       }
       this.running.set(job, endWait);
       job.observer = this.observer;
+      job.calls = this.calls;
       job.onTimeout = () => timer = this.clock.after(TIMEOUT_GRACE_MS, endWait);
       job.onSuspended = endWait;
-      void this.handle(job).then(endWait);
+      void this.calls.track(this.handle(job), endWait);
     });
   }
 
@@ -375,9 +381,7 @@ export class JobProcessor {
     if (hasWaited) job.timeout?.restart();
     let reported: Promise<void>;
     try {
-      // A store that a handler sets with `enterWith` would otherwise pass on to the next job.
-      const scope = new AsyncResource("trilog.job");
-      reported = job.reportMovedOn(await scope.runInAsyncScope(() => this.handler(job)));
+      reported = job.reportMovedOn(await this.calls.isolate(() => this.handler(job)));
     } catch (thrown) {
       const error = thrown ?? `The handler threw ${thrown}`;
       if (error instanceof PermanentError) reported = job.reject({ error });

@@ -56,7 +56,7 @@ export class RunEnding {
         this.fatalError = error;
         return state.afterReplay(end);
       };
-      state.scopes.runHandler(async () => await handler()).then(finish, fail);
+      state.scopes.runHandler(async () => await state.followed(handler())).then(finish, fail);
     });
     state.uncalled.stop();
     state.advice.stopWatchingHandler();

@@ -311,4 +311,9 @@ export class RunState {
   warn(predicate: string): void {
     this.host.warn(`Job ${this.host.job.address} ${predicate}`);
   }
+
+  /** Returns the result of the handler or of a step in a form that may await the worker's `stop`. */
+  followed(result: unknown): unknown {
+    return this.host.job.calls?.follow(result) ?? result;
+  }
 }

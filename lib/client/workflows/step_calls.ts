@@ -161,7 +161,8 @@ export class StepCalls {
       (to, value, options = {}) => this.sendAtEnd(to, value, options, scope),
       timeout,
     );
-    return timeout === null ? run(step) : timeout.run(scope, () => run(step));
+    const call = () => this.state.followed(run(step));
+    return timeout === null ? call() : timeout.run(scope, call);
   }
 
   private async runAndStore(name: string, run: StepFunction, task: Task, tried: StepTry | null) {
