@@ -5,6 +5,7 @@ import itertools
 import threading
 
 import pytest
+from both_forms import client_in
 from mock_cluster import MockCluster
 from processes import Server, WorkerProcess, clean_environment
 from releases import Releases, blocking
@@ -31,6 +32,13 @@ def server(tmp_path_factory):
 @pytest.fixture
 def client(server):
     with trilog.Client(server.address) as client:
+        yield client
+
+
+@pytest.fixture(params=["blocking", "asyncio"])
+def either(request, server):
+    """A client of each form, whose calls all block."""
+    with client_in(request.param, server.address) as client:
         yield client
 
 

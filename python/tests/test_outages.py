@@ -34,11 +34,16 @@ LOCAL = {
         "child",
         "close",
     ),
+    *("reader", "watch_lock", "seek"),
     *("handler", "middleware", "on_error", "on_dead"),
 }
 #: The required arguments, by the name of the parameter, and further ones by that of the method.
 VALUES = {"data": 1, "jobs": [1], "topic": "mail", "name": "a", "text": "a", "cron": "0 0 * * *"}
+#: Those of the store, whose `watch` waits without end.
+STORE_CALLS = {"get": ["a"], "set": ["a", 1], "delete": ["a"], "list": [], "revision": []}
 OPTIONS = {
+    "lock": {"wait": 0},
+    "offset": {"partition": 0, "at": "latest"},
     "cancel": {"id": "a"},
     "retry": {"id": "a"},
     "rerun": {"id": "a"},
@@ -91,7 +96,28 @@ def test_every_class_that_sends_requests_is_covered():
         and methods_of(kind) - {m for c in covered if issubclass(kind, c) for m in methods_of(c)}
     }
     # Workers and jobs have their own tests below, and the others send no requests.
-    assert others == {"Worker", "Job", "AsyncJob", "Step", "JobLogFilter", "JobLogHandler"}
+    expected = {"Worker", "Job", "AsyncJob", "Step", "JobLogFilter", "JobLogHandler"}
+    expected |= {"KvEntry", "KvChange", "Record"}
+    # The outages of these are tested below, in test_store.py and in test_locks.py.
+    with_two_forms = {"KeyValueStore", "Reader", "Feed", "Lock"}
+    assert others == expected | with_two_forms | {f"Async{name}" for name in with_two_forms}
+
+
+@pytest.mark.parametrize("kind", [trilog.Client, trilog.AsyncClient])
+def test_the_calls_of_the_store_and_of_a_reader_end_in_time(outage, kind):
+    client = kind("127.0.0.1:1", timeout=20)
+    calls = [functools.partial(getattr(client.kv, name), *v) for name, v in STORE_CALLS.items()]
+    calls += [lambda: client.kv.renew("a", ttl=1), client.reader("mail", 0, offset=0).read]
+
+    async def call_all():
+        for call in calls:
+            outage.now = 0
+            with pytest.raises(trilog.TrilogError) as caught:
+                await call()
+            assert caught.value.code in ("unavailable", "outcome_unknown")
+            assert outage.now <= 30
+
+    asyncio.run(call_all())
 
 
 @pytest.mark.parametrize("kind", [trilog.Client, trilog.AsyncClient])

@@ -123,3 +123,18 @@ async def renew(job: trilog.AsyncJob[int]) -> int:
 def renew_in_thread(job: trilog.Job[int]) -> int:
     job.step("bill", lambda _: None, timeout=60)  # type: ignore[call-overload]
     job.restart("next")  # type: ignore[arg-type]
+
+
+def use_the_store(client: trilog.Client) -> None:
+    with client.lock("a", ttl=5, wait=None) as lock:
+        assert_type(client.kv.set("a", {"b": 1}, fence=lock, if_revision=0), int)
+    assert_type(next(client.kv.watch("a")), trilog.KvChange)
+    assert_type(next(client.reader("a", 0, offset=0, on_behind="latest")), trilog.Record)
+
+
+async def use_the_store_with_asyncio(client: trilog.AsyncClient) -> None:
+    async with client.lock("a") as lock:
+        assert_type(await client.kv.delete("a", fence=lock), bool)
+    assert_type(await client.lock("a"), trilog.AsyncLock)
+    async for holder in client.watch_lock("a"):
+        assert_type(holder, trilog.LockHolder | None)

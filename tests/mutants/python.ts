@@ -7,6 +7,22 @@ const SOURCE = "python/src/trilog";
 
 export const pythonMutants: readonly Mutant[] = [
   {
+    name: "python-lock-outlives-its-renewals",
+    file: `${SOURCE}/_store/tenure.py`,
+    find: "elif self._remaining_seconds <= 0:",
+    put: "elif False:",
+    breaks: "A Python holder that was paused goes on working beside the next one.",
+    ...pytest("test_locks.py", "test_a_holder_knows_of_its_loss_as_soon_as_a_pause_ends"),
+  },
+  {
+    name: "python-list-mixes-revisions",
+    file: `${SOURCE}/_store/listing.py`,
+    find: "while self._revision is not None and self._revision < target:",
+    put: "while False:",
+    breaks: "A list of several pages misses changes that a watch after it never reports.",
+    ...pytest("test_store.py", "test_a_list_of_several_pages_shows_one_revision"),
+  },
+  {
     name: "django-enqueues-before-commit",
     file: `${SOURCE}/django/backend.py`,
     find: "if connection.in_atomic_block]",

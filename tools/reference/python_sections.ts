@@ -24,10 +24,13 @@ export const PYTHON_MODULES: readonly Library[] = [
         "DebounceDict HistoryDict WorkerDict JobDict FailedAttemptDict TimelineDict ParentDict " +
         "TimelineStepDict TimelineChildDict StepFailureDict PendingSignalDict LifetimeDict " +
         "MismatchDict EndMessageDict ObstacleDict",
-      "Producers and consumers": "Producer Consumer Message",
+      "Producers and consumers": "Producer Consumer Message Reader ReaderOptions Record",
+      "The key-value store": "KeyValueStore KvWriteOptions KvEntry KvPage KvChange Feed",
+      "Locks": "Lock LockOptions LockHolder Fence",
       "Errors": "TrilogError",
       "asyncio and ASGI": "AsyncClient AsyncQueue AsyncJob AsyncJobHandle AsyncAddedJob " +
-        "AsyncSchedules AsyncEvent AsyncSubscription AsyncProducer AsyncConsumer",
+        "AsyncSchedules AsyncEvent AsyncSubscription AsyncProducer AsyncConsumer " +
+        "AsyncReader AsyncKeyValueStore AsyncFeed AsyncLock PendingLock",
     },
   },
   {

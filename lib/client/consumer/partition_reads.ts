@@ -104,3 +104,15 @@ export function recordsFrom(
   }
   return records;
 }
+
+export type { BatchRecord };
+
+/** Yields the range of offsets and the records of each batch, which it decodes only on demand. */
+export function* batchesOf(
+  { batches }: Pick<FetchResponse, "batches">,
+): Generator<{ baseOffset: number; offsets: number; records: Iterable<BatchRecord> }> {
+  for (const batch of batches) {
+    const { baseOffset, offsets } = readBatchHeader(batch);
+    yield { baseOffset, offsets, records: recordsOf(batch) };
+  }
+}

@@ -16,6 +16,7 @@ import { jobHistoryHandlers } from "./routes/job_history_routes.ts";
 import { jobLogHandlers } from "./routes/job_log_routes.ts";
 import { type HttpResponse, success, text } from "./message.ts";
 import { messageHandlers } from "./routes/message_routes.ts";
+import { partitionHandlers } from "./routes/partition_routes.ts";
 import { type Observation, observationHandlers } from "./routes/observation.ts";
 import { openApiDocument } from "./schema/openapi.ts";
 import { REFERENCE, type RouteName, ROUTES, SUBJECTS } from "./schema/reference.ts";
@@ -105,6 +106,7 @@ export class HttpApi extends HttpRouter {
     const handlers: Handlers<Omit<typeof ROUTES, "POST /session" | "DELETE /session">> = {
       ...topicHandlers(client),
       ...messageHandlers(client),
+      ...partitionHandlers(client),
       ...workHandlers(client),
       ...jobLogHandlers(client),
       ...groupHandlers(client),

@@ -32,6 +32,7 @@ from ._event import (
     Subscription,
     SubscriptionOptions,
 )
+from ._feeds import AsyncFeed, Feed
 from ._handle import AddedJob, AsyncAddedJob, AsyncJobHandle, JobHandle
 from ._history import JobHistory, LogLine
 from ._job import AsyncJob, Job
@@ -49,6 +50,7 @@ from ._options import (
     Settings,
 )
 from ._queue import AddManyError, AsyncQueue, Queue
+from ._reader import AsyncReader, Reader, ReaderOptions, Record
 from ._records import (
     Child,
     ChildOutcome,
@@ -73,6 +75,12 @@ from ._registrations import AsyncConsumer, AsyncProducer, Consumer, Producer
 from ._rerun import LeftOutJobs, RerunReport, StillDeadJobs
 from ._schedules import AsyncSchedules, ScheduleOptions, Schedules
 from ._search import FoundJob, SearchFilter, SearchOmission, SearchPage
+from ._store.acquisition import LockOptions
+from ._store.holders import LockHolder
+from ._store.kv import AsyncKeyValueStore, KeyValueStore
+from ._store.locks import AsyncLock, Lock, PendingLock
+from ._store.operations import KvWriteOptions
+from ._store.values import Fence, KvChange, KvEntry, KvPage
 from ._timeline import PendingSignal, StepFailure, Timeline, TimelineChild, TimelineStep
 from ._worker.worker import Worker
 
@@ -84,10 +92,14 @@ __all__ = [
     "AsyncClient",
     "AsyncConsumer",
     "AsyncEvent",
+    "AsyncFeed",
     "AsyncJob",
     "AsyncJobHandle",
+    "AsyncKeyValueStore",
+    "AsyncLock",
     "AsyncProducer",
     "AsyncQueue",
+    "AsyncReader",
     "AsyncSchedules",
     "AsyncSubscription",
     "Child",
@@ -103,6 +115,8 @@ __all__ = [
     "Event",
     "FailedAttempt",
     "FailedAttemptDict",
+    "Feed",
+    "Fence",
     "FoundJob",
     "History",
     "HistoryDict",
@@ -117,8 +131,16 @@ __all__ = [
     "JobStatus",
     "KeyCounts",
     "KeyList",
+    "KeyValueStore",
+    "KvChange",
+    "KvEntry",
+    "KvPage",
+    "KvWriteOptions",
     "LeftOutJobs",
     "LifetimeDict",
+    "Lock",
+    "LockHolder",
+    "LockOptions",
     "LogLine",
     "Message",
     "Middleware",
@@ -128,6 +150,7 @@ __all__ = [
     "ObstacleDict",
     "Parent",
     "ParentDict",
+    "PendingLock",
     "PendingSignal",
     "PendingSignalDict",
     "PerKey",
@@ -140,6 +163,9 @@ __all__ = [
     "QueueDict",
     "Rate",
     "RateDict",
+    "Reader",
+    "ReaderOptions",
+    "Record",
     "Release",
     "RerunReport",
     "Retry",

@@ -1,7 +1,8 @@
 """The clients, which hold the connections to a cluster and declare queues."""
 
 from collections.abc import Sequence
-from typing import Any, overload
+from datetime import datetime
+from typing import Any, Literal, overload
 
 from typing_extensions import Self, TypeForm, Unpack
 
@@ -9,12 +10,18 @@ from ._async_transport import AsyncTransport
 from ._connection import ClientOptions, connection_of
 from ._definition import Definition
 from ._event import AsyncEvent, Declarations, Event, EventDefinition
+from ._feeds import AsyncFeed, Closings, Feed
 from ._middleware import DeclaredMiddleware, Middleware, declare_middleware
 from ._options import Duration, Settings, fields_of
 from ._queue import AsyncQueue, Queue
+from ._reader import AsyncReader, Reader, ReaderOptions, Records, find_offset
 from ._records import Input, Output
 from ._registrations import AsyncConsumer, AsyncProducer, Consumer, Producer, register
 from ._search import SearchFilter, SearchPage, page_of, search_request
+from ._store.acquisition import LockOptions
+from ._store.holders import Holders, LockHolder, lock_key, read_holder
+from ._store.kv import AsyncKeyValueStore, KeyValueStore
+from ._store.locks import Lock, PendingLock, acquire
 from ._transport import Transport
 from ._workflow import as_workflow, checked_version, require_no_version
 
@@ -25,6 +32,7 @@ class _BaseClient:
     def __init__(self) -> None:
         self._middleware: list[Middleware] = []
         self._declarations = Declarations()
+        self._closings = Closings()
 
     def middleware(self, function: DeclaredMiddleware, /) -> DeclaredMiddleware:
         """Like `Queue.middleware`, for all queues of this client. It encloses their own."""
@@ -238,8 +246,41 @@ class Client(_BaseClient):
         """Returns the consumer that has been registered with this id, at its position."""
         return Consumer(self._transport, topic, id)
 
+    def reader(
+        self, topic: str, partition: int, *, offset: int, **options: Unpack[ReaderOptions]
+    ) -> Reader:
+        """Returns a reader of one partition, which starts at `offset` and belongs to no group."""
+        return Reader(self._transport, self._closings, Records(topic, partition, offset, options))
+
+    def offset(
+        self, topic: str, partition: int, at: Literal["earliest", "latest"] | datetime
+    ) -> int:
+        """Returns a partition's first offset, its end, or its first offset at or after a time."""
+        return self._transport.run(find_offset(topic, partition, at))
+
+    @property
+    def kv(self) -> KeyValueStore:
+        """The cluster's key-value store."""
+        return KeyValueStore(self._transport, self._closings)
+
+    def lock(self, name: str, **options: Unpack[LockOptions]) -> Lock:
+        """Waits until the caller holds a lock, which is then renewed until it is released.
+
+        Waiters form no queue, and a lock is not reentrant.
+        """
+        return acquire(self._transport, self._closings, name, options)
+
+    def lock_holder(self, name: str) -> LockHolder | None:
+        """Returns the current holder of a lock, or None if it is free."""
+        return self._transport.run(read_holder(lock_key(name)))
+
+    def watch_lock(self, name: str) -> Feed[LockHolder | None]:
+        """Yields the current holder of a lock or None, and then the latest after each change."""
+        return Feed(self._transport, self._closings, Holders(name))
+
     def close(self) -> None:
-        """Closes the idle connections."""
+        """Closes the idle connections, and ends watches and readers. Held locks are lost."""
+        self._closings.record()
         self._transport.close()
 
     def __enter__(self) -> Self:
@@ -398,8 +439,39 @@ class AsyncClient(_BaseClient):
         """See `Client.consumer`."""
         return AsyncConsumer(self._transport, topic, id)
 
+    def reader(
+        self, topic: str, partition: int, *, offset: int, **options: Unpack[ReaderOptions]
+    ) -> AsyncReader:
+        """See `Client.reader`."""
+        records = Records(topic, partition, offset, options)
+        return AsyncReader(self._transport, self._closings, records)
+
+    async def offset(
+        self, topic: str, partition: int, at: Literal["earliest", "latest"] | datetime
+    ) -> int:
+        """See `Client.offset`."""
+        return await self._transport.run(find_offset(topic, partition, at))
+
+    @property
+    def kv(self) -> AsyncKeyValueStore:
+        """See `Client.kv`."""
+        return AsyncKeyValueStore(self._transport, self._closings)
+
+    def lock(self, name: str, **options: Unpack[LockOptions]) -> PendingLock:
+        """See `Client.lock`. Await the result, or use it in `async with`."""
+        return PendingLock(self._transport, self._closings, name, options)
+
+    async def lock_holder(self, name: str) -> LockHolder | None:
+        """See `Client.lock_holder`."""
+        return await self._transport.run(read_holder(lock_key(name)))
+
+    def watch_lock(self, name: str) -> AsyncFeed[LockHolder | None]:
+        """See `Client.watch_lock`."""
+        return AsyncFeed(self._transport, self._closings, Holders(name))
+
     async def close(self) -> None:
-        """Closes the connections of the running event loop."""
+        """Closes the running event loop's connections, watches and readers. Its locks are lost."""
+        self._closings.of_running_loop().record()
         await self._transport.close()
 
     async def __aenter__(self) -> Self:

@@ -11,7 +11,7 @@ import { scriptOf } from "../../integration/docs/script.ts";
 import { temporaryDirectory } from "../../support/surroundings.ts";
 import { sourcesOf } from "../builds.ts";
 import type { Check, Outcome } from "./check.ts";
-import { PYTHON_DIFFERENCES } from "./python_differences.ts";
+import { ENDLESS_TEST, PYTHON_DIFFERENCES } from "./python_differences.ts";
 import { type Age, COMMIT, librariesOf } from "./release.ts";
 
 /** These files mostly wait for leases and timeouts, so they run beside the others. */
@@ -63,7 +63,8 @@ function judge(results: readonly Result[], files: readonly string[], age: Age): 
 
 async function runSession(files: readonly string[], age: Age): Promise<Outcome> {
   const report = join(temporaryDirectory(), "report.xml");
-  const flags = `-q --tb=short -p no:cacheprovider -o pythonpath=tests --junitxml='${report}'`;
+  const flags = `-q --tb=short -p no:cacheprovider -o pythonpath=tests --junitxml='${report}'` +
+    (age === "new" ? ` --deselect ${ENDLESS_TEST}` : "");
   const script = scriptOf([
     "```sh",
     `cd '${await sourcesOf(COMMIT)}/python'`,

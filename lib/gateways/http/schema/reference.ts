@@ -10,6 +10,7 @@ import { GROUP_ROUTES } from "../declarations/groups.ts";
 import { JOB_HISTORY_ROUTES } from "../declarations/job_history.ts";
 import { JOB_LOG_ROUTES } from "../declarations/job_logs.ts";
 import { MESSAGE_ROUTES } from "../declarations/messages.ts";
+import { PARTITION_ROUTES } from "../declarations/partitions.ts";
 import { REGISTRATION_ROUTES } from "../declarations/registrations.ts";
 import { RERUN_ROUTES } from "../declarations/rerun.ts";
 import { SCHEDULE_ROUTES } from "../declarations/schedules.ts";
@@ -25,7 +26,7 @@ import type { Field } from "./object_schema.ts";
 export const SUBJECTS = {
   reference: API_ROUTES,
   topics: TOPIC_ROUTES,
-  messages: MESSAGE_ROUTES,
+  messages: { ...MESSAGE_ROUTES, ...PARTITION_ROUTES },
   workers: { ...WORKER_ROUTES, ...JOB_LOG_ROUTES },
   groups: GROUP_ROUTES,
   results: { ...RESULT_ROUTES, ...JOB_HISTORY_ROUTES, ...SEARCH_ROUTES },
@@ -42,6 +43,7 @@ export const ROUTES = {
   ...API_ROUTES,
   ...TOPIC_ROUTES,
   ...MESSAGE_ROUTES,
+  ...PARTITION_ROUTES,
   ...WORKER_ROUTES,
   ...JOB_LOG_ROUTES,
   ...GROUP_ROUTES,

@@ -34,6 +34,8 @@ const MESSAGE_PERMISSIONS: { readonly [route: string]: Permission } = {
   "POST /topics/{topic}/groups/{group}/release": "consume",
   "POST /topics/{topic}/groups/{group}/reject": "consume",
   "GET /topics/{topic}/stream": "consume",
+  "GET /topics/{topic}/partitions/{partition}/messages": "consume",
+  "GET /topics/{topic}/partitions/{partition}/offset": "consume",
   "GET /size": "consume",
   "GET /dashboard/messages": "consume",
   "GET /dashboard/search": "consume",

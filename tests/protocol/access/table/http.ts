@@ -101,6 +101,8 @@ const apiRows: readonly Row[] = [
   row(CONSUME, "POST /topics/{topic}/groups/{group}/release", job),
   row(CONSUME, "POST /topics/{topic}/groups/{group}/reject", job),
   row(CONSUME, "GET /topics/{topic}/stream"),
+  row(CONSUME, "GET /topics/{topic}/partitions/{partition}/messages", { partition: 0, from: 0 }),
+  row(CONSUME, "GET /topics/{topic}/partitions/{partition}/offset", { partition: 0, at: "latest" }),
   row(CLUSTER, "POST /brokers/drain", { broker }),
   row(CLUSTER, "POST /brokers/remove", { broker }),
 ];

@@ -1,0 +1,205 @@
+"""Reads one partition in offset order. The position is the reader's own, and no server keeps it."""
+
+import base64
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import datetime, timedelta, timezone
+from typing import Any, Literal
+
+from typing_extensions import TypedDict
+
+from ._async_transport import AsyncTransport
+from ._cluster import ClusterRestoredError
+from ._errors import TrilogError, invalid
+from ._feeds import AsyncFeed, Check, Closings, Feed, Source
+from ._options import Fields
+from ._requests import RESPONSE_TIMEOUT, Operation, Request, path_of
+from ._store.values import json_of, text_of, whole_option
+from ._transport import Transport
+
+_WAIT_SECONDS = 1
+_CHOICES = {"on_behind": ("fail", "earliest", "latest"), "on_replaced": ("fail", "restart")}
+
+
+class ReaderOptions(TypedDict, total=False):
+    """The options of `client.reader`."""
+
+    #: What to do if retention has deleted the next message. "fail", the default, raises
+    #: `offset_out_of_range`. The others continue at the start or the end of the partition.
+    on_behind: Literal["fail", "earliest", "latest"]
+    #: What to do if the topic was deleted and created again. "fail", the default, raises
+    #: `topic_replaced`. "restart" continues at the first message of the new topic.
+    on_replaced: Literal["fail", "restart"]
+    #: Called when the messages from the first offset up to but excluding the second were lost in
+    #: an unclean recovery. Reading continues after them.
+    on_loss: Callable[[int, int], object]
+
+
+@dataclass(frozen=True)
+class Record:
+    """A message as its partition stores it."""
+
+    #: The name of the topic.
+    topic: str
+    #: The number of the partition, starting at 0.
+    partition: int
+    #: The offset in the partition. Offsets can have gaps.
+    offset: int
+    #: The producer's timestamp, in milliseconds since 1970.
+    timestamp_ms: int
+    #: The key, or None if the message has none.
+    key: bytes | None
+    #: The body, or None for a tombstone.
+    value: bytes | None
+    #: The names and values of the headers, in their order. A name need not be unique.
+    headers: list[tuple[str, bytes | None]]
+
+    def text(self) -> str:
+        """Returns the body as text, or "" if there is none. Raises `malformed`."""
+        return text_of(f"message {self.topic}/{self.partition}/{self.offset}", self.value)
+
+    def json(self) -> Any:
+        """Returns the body parsed as JSON, or None if there is none. Raises `malformed`."""
+        return json_of(f"message {self.topic}/{self.partition}/{self.offset}", self.value)
+
+
+def _decoded(text: str | None) -> bytes | None:
+    return None if text is None else base64.b64decode(text)
+
+
+def _ask(
+    topic: str, partition: int, route: str, fields: Fields, is_abandoned: Check | None = None
+) -> Operation[Fields]:
+    path = path_of("topics", topic, "partitions", str(whole_option("partition", partition)), route)
+    timeout = RESPONSE_TIMEOUT + fields.get("wait_seconds", 0)
+    try:
+        return (yield Request("GET", path, fields, timeout, is_abandoned=is_abandoned))
+    except TrilogError as error:
+        if error.code != "no_such_route":
+            raise
+        reason = "the server has release 0.9.0 or an earlier one. Upgrade all servers"
+        raise TrilogError("unsupported_version", f"Cannot read {topic!r}: {reason}") from error
+
+
+def find_offset(topic: str, partition: int, at: str | datetime) -> Operation[int]:
+    if isinstance(at, datetime):
+        # Rounding up keeps out the messages from earlier in the same millisecond.
+        time = at.astimezone(timezone.utc) + timedelta(microseconds=999)
+        fields = {"time": time.isoformat(timespec="milliseconds")}
+    elif at in ("earliest", "latest"):
+        fields = {"at": at}
+    else:
+        raise invalid("find the offset", f'{at!r} is not "earliest", "latest" or a datetime')
+    return int((yield from _ask(topic, partition, "offset", fields))["offset"])
+
+
+class Records(Source[Record]):
+    def __init__(self, topic: str, partition: int, offset: int, options: ReaderOptions) -> None:
+        super().__init__()
+        for name, value in options.items():
+            if name not in ReaderOptions.__annotations__:
+                raise invalid(f"use option {name}", "it is unknown")
+            if name in _CHOICES and value not in _CHOICES[name]:
+                raise invalid(f"use option {name}", f"it is none of {', '.join(_CHOICES[name])}")
+        self._topic, self._partition, self._options = topic, partition, options
+        self._next = whole_option("offset", offset)
+        #: The parameter that tells this partition from that of a later topic with the same name.
+        self._pin: Fields = {}
+        self._seeks = 0
+
+    @property
+    def offset(self) -> int:
+        return self.items[0].offset if self.items else self._next
+
+    def seek(self, offset: int) -> None:
+        self._next, self._seeks = whole_option("offset", offset), self._seeks + 1
+        self.items.clear()
+
+    def read(self) -> Operation[list[Record]]:
+        if not self.items and not self.has_ended():
+            yield from self.fetch()
+        if self.has_ended():
+            reason = "the reader was stopped, or its client was closed"
+            raise TrilogError("cancelled", f"Cannot read {self._topic!r}: {reason}")
+        records = list(self.items)
+        self.items.clear()
+        return records
+
+    def fetch(self) -> Operation[None]:
+        seeks, fields = self._seeks, {"from": self._next, "wait_seconds": _WAIT_SECONDS}
+        try:
+            page = yield from self._ask("messages", {**fields, **self._pin})
+        except ClusterRestoredError:
+            # The next response says whether the restored cluster has the same partition.
+            return
+        except TrilogError as error:
+            page = yield from self._resume_after(error)
+        self._pin = {"partition_id": page["partition_id"]}
+        for lost in page["lost"]:
+            if seeks == self._seeks and (on_loss := self._options.get("on_loss")):
+                on_loss(lost["from"], lost["to"])
+        # A seek during the request takes precedence.
+        if seeks == self._seeks:
+            self.items.extend([self._record_of(message) for message in page["messages"]])
+            self._next = page["next"]
+
+    def _resume_after(self, error: TrilogError) -> Operation[Fields]:
+        """Returns an empty page that leads to the offset which the options choose."""
+        on_behind = self._options.get("on_behind", "fail")
+        if error.code == "offset_out_of_range" and on_behind != "fail":
+            found = yield from self._ask("offset", {"at": on_behind, **self._pin})
+        elif error.code == "topic_replaced" and self._options.get("on_replaced") == "restart":
+            found = yield from self._ask("offset", {"at": "earliest"})
+        else:
+            raise error
+        return {**found, "next": found["offset"], "messages": [], "lost": []}
+
+    def _ask(self, route: str, fields: Fields) -> Operation[Fields]:
+        return _ask(self._topic, self._partition, route, fields, self.has_ended)
+
+    def _record_of(self, fields: Fields) -> Record:
+        key, value = _decoded(fields["key_base64"]), _decoded(fields["value_base64"])
+        headers = [(one["name"], _decoded(one["value_base64"])) for one in fields["headers"]]
+        place = self._topic, self._partition, fields["offset"]
+        return Record(*place, fields["time_ms"], key, value, headers)
+
+
+class _Position:
+    _records: Records
+
+    @property
+    def offset(self) -> int:
+        """The offset at which reading continues."""
+        return self._records.offset
+
+    def seek(self, offset: int) -> None:
+        """Continues at another offset."""
+        self._records.seek(offset)
+
+
+class Reader(Feed[Record], _Position):
+    """Reads one partition. Iterating yields single messages, and waits for new ones."""
+
+    def __init__(self, transport: Transport, closings: Closings, records: Records) -> None:
+        super().__init__(transport, closings, records)
+        self._records = records
+
+    def read(self) -> list[Record]:
+        """Returns the next messages, or an empty list if none arrives within a second.
+
+        Raises `unavailable` after the client's timeout, and `cancelled` once the reader is stopped.
+        After any other error, the next call tries again.
+        """
+        return self._transport.run(self._records.read())
+
+
+class AsyncReader(AsyncFeed[Record], _Position):
+    """The asyncio form of `Reader`."""
+
+    def __init__(self, transport: AsyncTransport, closings: Closings, records: Records) -> None:
+        super().__init__(transport, closings, records)
+        self._records = records
+
+    async def read(self) -> list[Record]:
+        """See `Reader.read`."""
+        return await self._run(self._records.read())
