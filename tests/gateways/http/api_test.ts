@@ -69,7 +69,8 @@ Deno.test("the reference lists every route, and each route takes what it says", 
     if (line === "GET /metrics" || (isAboutJobs && needsNone && !needsOne)) continue;
     // The response is a stream, which store_watch_test.ts reads.
     if (line === "GET /watch") continue;
-    const response = await api.ask(line.replaceAll(/\{\w+\}/g, "missing"));
+    const numbered = line.replace("/partitions/{partition}", "/partitions/0");
+    const response = await api.ask(numbered.replaceAll(/\{\w+\}/g, "missing"));
     if (line === "GET /kv/{key}") assertEquals(response.code, "no_such_key");
     // The backup may have lacked the topic, which is an answer to this route's question.
     else if (line.endsWith("/origin")) {
