@@ -27,7 +27,7 @@ const CONCURRENT_REPLICAS = 16;
 interface BrokerJumpOptions extends BrokerContext {
   readonly disk: Disk;
   readonly logger: Logger;
-  /** Starts the work that the broker has put off. */
+  /** Starts the work that the broker has postponed. */
   readonly onDone: () => void;
 }
 
