@@ -3,6 +3,7 @@
 import { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
+import { certificateBlocksIn } from "../../base/text/pem_blocks.ts";
 import { type Certificate, TlsSockets } from "../../consensus/net/tls/tls.ts";
 import { rejectionOf } from "../../base/tls_rejection.ts";
 
@@ -97,10 +98,7 @@ function endOf(certificate: X509Certificate): number {
 
 /** Skips what cannot be parsed, because the system's list of CAs may have such entries. */
 function certificatesIn(texts: readonly string[]): X509Certificate[] {
-  const blocks = texts.join("\n").match(
-    /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g,
-  );
-  return (blocks ?? []).flatMap((block) => {
+  return certificateBlocksIn(texts.join("\n")).flatMap((block) => {
     try {
       return [new X509Certificate(block)];
     } catch {

@@ -5,7 +5,7 @@
 
 import { TrilogError } from "../../../base/errors.ts";
 import { connect } from "../../../base/platform/deno_connect.ts";
-import { certificateBlocksOf } from "../../../base/text/pem_blocks.ts";
+import { onlyCertificates } from "../../../base/text/pem_blocks.ts";
 import { systemClock } from "../../../base/time/system_clock.ts";
 import { rejectionOf } from "../../../base/tls_rejection.ts";
 import { type Address, parseAddress } from "../addresses/address.ts";
@@ -52,7 +52,7 @@ export class TlsSockets implements Sockets {
   private certificate: Certificate | null;
 
   constructor(options: TlsOptions) {
-    this.certificateAuthorities = options.certificateAuthorities?.map(certificateBlocksOf) ?? null;
+    this.certificateAuthorities = options.certificateAuthorities?.map(onlyCertificates) ?? null;
     this.certificate = options.certificate;
   }
 
