@@ -6,7 +6,7 @@
  */
 
 import { existsSync } from "@std/fs";
-import { dirname, join } from "@std/path";
+import { basename, dirname, join } from "@std/path";
 import { ENTRY_POINTS, FORMATS, LIBRARY } from "../../../tools/package/entry_points.ts";
 import { makeModule } from "../../../tools/package_client.ts";
 import { binary } from "../../../tools/harness/harness.ts";
@@ -29,6 +29,7 @@ import {
   pythonWithTools,
 } from "../../../tools/harness/python_tools.ts";
 import { readPage, ROOT } from "../../../tools/harness/manual_page.ts";
+import { shellWord } from "../../../lib/base/text/shell_words.ts";
 import { scriptOf } from "./script.ts";
 
 /**
@@ -92,9 +93,7 @@ export function usesLibraries(script: string): boolean {
 export function canRun(script: string): boolean {
   const found = [
     findProgram("unshare, with ip", ["unshare"], [...NAMESPACES, "ip", "link", "set", "lo", "up"]),
-    ...Object.entries(OPTIONAL_PROGRAMS)
-      .filter(([name]) => new RegExp(`\\b${name} `).test(script))
-      .map(([name, probe]) => findProgram(name, [name], probe)),
+    ...programsFor(script),
     ...script.includes("--language go") ? [findGo()] : [],
     ...script.includes("--language python") ? [findModernPython()] : [],
     ...script.includes(TSX) ? [findProgram("npm")] : [],
@@ -103,6 +102,13 @@ export function canRun(script: string): boolean {
     ...pythonsFor(script),
   ];
   return !found.includes(null);
+}
+
+/** Returns the path of each optional program that the script runs. */
+function programsFor(script: string): (string | null)[] {
+  return Object.entries(OPTIONAL_PROGRAMS)
+    .filter(([name]) => new RegExp(`\\b${name} `).test(script))
+    .map(([name, probe]) => findProgram(name, [name], probe));
 }
 
 /** Returns an interpreter for each optional Python module that the script imports. */
@@ -155,9 +161,15 @@ async function prepare(
   script: string,
   libraries: Libraries,
 ): Promise<Record<string, string>> {
-  const directories = ["home", "bin", "logs", "tmp"].map((name) => join(folder, name));
+  const names = ["home", "bin", "programs", "logs", "tmp"];
+  const directories = names.map((name) => join(folder, name));
   for (const directory of directories) Deno.mkdirSync(directory);
-  const [home, bin, logs, temporary] = directories;
+  const [home, bin, programs, logs, temporary] = directories;
+  // The PATH may have an older version of a program before the one that has passed its probe.
+  for (const path of programsFor(script).filter((path) => path !== null)) {
+    const launcher = `#!/bin/sh\nexec ${shellWord(path)} "$@"\n`;
+    Deno.writeTextFileSync(join(programs, basename(path)), launcher, { mode: 0o755 });
+  }
   linkCommand(await binary(), join(bin, "trilog"));
   Deno.symlinkSync(Deno.execPath(), join(bin, "deno"));
   if (TYPESCRIPT_PACKAGE.test(script)) await installLibrary(folder, libraries);
@@ -170,7 +182,7 @@ async function prepare(
   if (usesPackage) pythons.unshift(dirname(await libraries.python(PYTHON_FRAMEWORKS.test(script))));
   return {
     ...usesPackage && { PYTHONPATH: await libraries.pythonPackage() },
-    PATH: [bin, ...pythons, inherited.PATH].join(":"),
+    PATH: [bin, ...pythons, programs, inherited.PATH].join(":"),
     HOME: home,
     // The self-extracting executable and Deno keep their caches, which take seconds to fill.
     XDG_CACHE_HOME: inherited.XDG_CACHE_HOME ?? join(inherited.HOME, ".cache"),
