@@ -284,6 +284,11 @@ export const RESTORED_STARTS_LEVEL = NINTH_LEVEL;
 /** A backup's cut need not wait for commits to reach the partitions that it omits. */
 export const OMITTED_PARTICIPANTS_LEVEL = NINTH_LEVEL;
 
+/** A wait can refuse the signals that miss its timeout. */
+export const LATE_SIGNALS_LEVEL = NINTH_LEVEL;
+/** A listed job names the cancelled job whose end it awaits. */
+export const AWAITED_JOBS_LEVEL = NINTH_LEVEL;
+
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 9;
 

@@ -496,6 +496,11 @@ const JOB_METRICS = {
     "group",
     "needed_version",
   ),
+  trilog_jobs_await_cancelled: gauge(
+    "Jobs that wait for a cancelled job with their id to finish its running steps. The address is that of one such cancelled job.",
+    "group",
+    "address",
+  ),
   trilog_jobs_outbox_bytes: gauge(
     "Size of the messages, children and outcomes that are not sent yet.",
     "group",

@@ -283,3 +283,37 @@ def test_the_calls_of_versions_say_what_they_need(releases, removals):
     for way, reason in (("restart in step", "a step cannot do that"), ("delay", "neither a delay")):
         with fails_with("job_failed", reason):
             queue.add(way).result(PATIENCE)
+
+
+def test_a_wait_refuses_late_signals_and_the_history_names_the_dropped_ones(releases):
+    async def handle(job):
+        await job.wait_for("item", timeout=0, refuse_late=True)
+        await job.wait_for("saved")
+
+    job = reaches(releases.deploy(handle, 1, history=True).add(None), "suspended")
+    with fails_with("job_finished", "refuses late ones"):
+        job.signal("item")
+    job.signal("coupon")
+    job.signal("saved")
+    job.result(timeout=PATIENCE)
+    assert eventually(lambda: job.history().dropped_signals) == ["coupon"]
+
+
+def test_a_replacement_starts_when_the_cancelled_job_has_ended(client, name, work):
+    began, may_end = threading.Event(), threading.Event()
+
+    def upload(_):
+        began.set()
+        may_end.wait(PATIENCE)
+
+    queue = client.workflow(name, version=1)
+    queue.handler(lambda job: job.step("upload", upload) if job.data == "old" else "published")
+    work(queue, concurrency=2)
+    old = queue.add("old", id="site")
+    assert began.wait(PATIENCE)
+    queue.cancel(id="site")
+    new = queue.add("new", id="site")
+    obstacle = eventually(lambda: (queue.get(new.address) or {}).get("obstacle"))
+    assert (obstacle["kind"], obstacle["awaits"]) == ("postponed", old.address)
+    may_end.set()
+    assert new.result(timeout=PATIENCE) == "published"

@@ -73,6 +73,8 @@ def test_a_replay_predicts_the_jobs_that_a_release_holds(releases, caplog):
         ("new", 2, "continues", ["charge"], []),
     ]
     assert isinstance(report.jobs[2].error, KeyError)
+    [warning] = report.warnings
+    assert f"Job {jobs[3].address} has stored wait 'go', which this handler waives" in warning
     assert (releases.effects, [job.timeline() for job in jobs]) == ([], before)
     assert "failed in attempt" not in caplog.text
 

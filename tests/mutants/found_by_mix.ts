@@ -235,7 +235,7 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
   {
     name: "delayed-signal-reported-as-missing-job",
     file: "lib/client/workflows/job_signals.ts",
-    find: "isLost && address === null ? refusalAfterLostAttempt(refusal) : refusal",
+    find: "isLost && (address === null || isLate) ? refusalAfterLostAttempt(refusal) : refusal",
     put: "refusal",
     breaks: "A signal gets no_such_job, although its delayed first attempt then reaches the job.",
     killers: ["tests/coordinator/workflows/changes_test.ts"],

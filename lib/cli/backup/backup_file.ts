@@ -50,6 +50,7 @@ import {
   JOB_RESULTS_LEVEL,
   JOB_STEPS_LEVEL,
   LARGE_BATCHES_LEVEL,
+  LATE_SIGNALS_LEVEL,
   OFFSET_RANGES_LEVEL,
   OMITTED_MESSAGES_LEVEL,
   REPAIRABLE_CHILDREN_LEVEL,
@@ -180,6 +181,9 @@ export function levelFor(part: Part): number {
     return part.page.unrecordedUntilMs ? JOB_HISTORY_LEVEL : JOB_RESULTS_LEVEL;
   }
   if (part.kind === "work_steps") {
+    if (part.page.records.some(({ steps }) => steps.some((step) => step.refuseLate))) {
+      return LATE_SIGNALS_LEVEL;
+    }
     if (part.page.records.some(needsVersionsLevel)) return WORKFLOW_VERSIONS_LEVEL;
     if (part.page.records.some(usesWorkflows)) return WORKFLOWS_LEVEL;
     if (part.page.records.some(({ steps }) => steps.some(isRepairable))) {

@@ -3,7 +3,13 @@
  * topics or offsets.
  */
 
-import { type JobRecord, startingVersionOf } from "../../coordinator/workflows/job_record.ts";
+import {
+  isOpen,
+  isRefusing,
+  type JobRecord,
+  refusesSignal,
+  startingVersionOf,
+} from "../../coordinator/workflows/job_record.ts";
 import { counted } from "../../base/text/units.ts";
 import { displayText, EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 import { formatCents } from "../../apps/bank/amounts.ts";
@@ -126,6 +132,13 @@ function* partsOfRecord(record: JobRecord, job: string): Generator<StatePart> {
   for (const { name, error } of record.steps) {
     if (error === null) continue;
     yield { name: `failed step ${name} of ${job}`, value: `${error.name}: ${error.message}` };
+  }
+  for (const wait of record.steps.filter(({ refuseLate }) => refuseLate)) {
+    const refused = wait.signals?.filter((name) => refusesSignal(record, name)) ?? [];
+    const value = isRefusing(wait) && refused.length > 0
+      ? `timed out, and refuses ${refused.join(", ")}`
+      : isOpen(wait) && "will refuse the signals that miss its timeout";
+    if (value) yield { name: `wait ${wait.name} of ${job}`, value };
   }
   if (!record.lifetime) return;
   const { highestVersion, restarts, state, endMessages, signalIds, mismatch, ...flags } =

@@ -54,6 +54,7 @@ export function historyObject(history: StoredHistory): object {
     ...history.job.restarts > 0 && { restarts: history.job.restarts },
     errors,
     details,
+    ...history.droppedSignals && { droppedSignals: history.droppedSignals },
     timeline: timelineObject(history.timeline),
     lines,
     areLinesHidden,
@@ -79,10 +80,18 @@ export function historyLines(history: StoredHistory, maxWidth: number): string[]
     ...input === "kept" && value === null ? ["the value is null"] : [INPUT_TITLES[input]],
     ...value === null ? [] : indented(displayText(value)),
     ...timelineLines(job, timeline, endedAtMs ?? timeMs, maxWidth),
+    ...droppedSignalLines(history),
     ...errorLines(errors, timeline.lifetime),
     ...DETAILS_NOTES[details],
     ...logLines(history),
   ];
+}
+
+function droppedSignalLines({ droppedSignals = [] }: StoredHistory): string[] {
+  if (droppedSignals.length === 0) return [];
+  const lines = [...Map.groupBy(droppedSignals, (name) => name)]
+    .map(([name, { length }]) => `  ${printable(name)}${length > 1 ? ` (${length} times)` : ""}`);
+  return ["", "signals that were accepted, but never consumed:", ...lines];
 }
 
 function logLines({ lines, areLinesHidden }: StoredHistory): string[] {

@@ -94,9 +94,14 @@ export interface JobDetails {
   /**
    * It is present if the workers of a workflow cannot continue the job. A `held` job does not match its
    * handler, and loses no attempts. A `stopped` one has lost an attempt for that. A `postponed` one
-   * waits for a worker with a higher version. The reason names the remedy.
+   * waits for a worker with a higher version, or for the end of a cancelled job with its id, whose
+   * address is then in `awaits`. The reason names the remedy.
    */
-  readonly obstacle?: { readonly kind: "held" | "stopped" | "postponed"; readonly reason: string };
+  readonly obstacle?: {
+    readonly kind: "held" | "stopped" | "postponed";
+    readonly reason: string;
+    readonly awaits?: string;
+  };
   /** The timestamp of the message, or null if retention or compaction has deleted the message. */
   readonly timestampMs: number | null;
   /** The key of the message. */

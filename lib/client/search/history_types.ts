@@ -15,7 +15,11 @@ export interface JobHistory<Input = unknown, Result = unknown>
    *   history that the caller may read, or the history has lost them.
    */
   readonly details: "kept" | "shortened" | "missing";
-
+  /**
+   * The name of each signal that the job accepted and never consumed, oldest first. It is present
+   * only for a finished job that had any, and whose `details` are not `missing`.
+   */
+  readonly droppedSignals?: readonly string[];
   /** The lines that its handlers have logged, oldest first. */
   readonly lines: readonly JobLogLine[];
   /** Whether `lines` is empty because the caller may not consume from their topic. */

@@ -34,11 +34,13 @@ export interface StoredHistory {
   readonly job: SearchedJob;
   readonly timeline: Omit<WireTimeline, "next">;
   readonly details: DetailsState;
+  /** It is absent unless the job has finished with signals that no wait has consumed. */
+  readonly droppedSignals?: readonly string[];
   readonly lines: readonly JobLogLine[];
   readonly areLinesHidden: boolean;
 }
 
-type Progress = Pick<StoredHistory, "job" | "timeline" | "details">;
+type Progress = Pick<StoredHistory, "job" | "timeline" | "details" | "droppedSignals">;
 
 const NO_TIMELINE = { parent: null, steps: [], signals: [], lifetime: null };
 /** How long a read waits for the entry of a job that has just finished. */
@@ -91,7 +93,8 @@ async function progressOf(
     if (job.entry !== null) {
       const { summary: { details }, details: { parent, steps } } = job.entry;
       const timeline = { parent, steps: steps.map(withValidValues), signals: [], lifetime: null };
-      return { job, timeline, details };
+      const { droppedSignals } = job.entry;
+      return { job, timeline, details, ...droppedSignals && { droppedSignals } };
     }
     // Steps are deleted when their job finishes, so they count only if it is still open afterwards.
     const timeline = steps ? await readTimeline(client, group, address) : NO_TIMELINE;

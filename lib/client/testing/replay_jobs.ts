@@ -24,7 +24,8 @@ const LISTED_JOBS = 5;
  * would. It writes nothing and runs no step, but the code outside steps does run. It needs the
  * permission to consume. It cannot notice that the meaning of a stored value has changed.
  *
- * Rejects with a {@link ReplayError} unless every job would continue. A dead job may throw.
+ * Rejects with a {@link ReplayError} unless every job would continue. A dead job may throw. It warns
+ * once about each stored step or wait that the handler waives and does not call.
  */
 export async function replayJobs<Input, Output, Data, Result>(
   workflow: BaseQueue<Input, Output, Data, Result>,
@@ -100,6 +101,8 @@ class Replayer {
       if (version === 0 && outcome === "continues") {
         this.adviseOnAdoption(address, replay, uncalled);
       }
+      const skipped = entries.filter(({ name }) => waived.includes(name) && !called.includes(name));
+      this.warnAboutWaivers(address, skipped);
       const nextCalls = called.filter((name) => !ended.has(name));
       return { ...known, outcome, error, nextCalls, uncalled: uncalled.map(({ name }) => name) };
     } catch (thrown) {
@@ -120,6 +123,20 @@ class Replayer {
       steps,
       versioned: { version, restarts, idempotencyKey, openWaits },
     };
+  }
+
+  /** No replay can tell whether a waived step has decided the rest of its job, as a refund does. */
+  private warnAboutWaivers(address: string, skipped: StoredRecord["entries"]): void {
+    for (const { name, kind } of skipped) {
+      const subject = `waived ${name}`;
+      if (this.warnings.has(subject)) continue;
+      this.warnings.set(
+        subject,
+        `Job ${address} has stored ${kind === "step" ? "step" : "wait"} ${visible(name)}, which ` +
+          "this handler waives. If its outcome has decided what the job does next, keep the old " +
+          "path for the job's version instead",
+      );
+    }
   }
 
   /** A job of version 0 is allowed what the same code is refused in every new job. */

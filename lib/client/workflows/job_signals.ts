@@ -33,6 +33,8 @@ type Access = Pick<PartitionRequests, "partitionRequest">;
 /** The timeout allows for a change of the coordinator's leader. */
 const REQUEST_TIMEOUT_MS = 15_000;
 
+const LATE_REASON = "its wait for that signal has timed out, and refuses late ones";
+
 export interface SignalToSend {
   readonly name: string;
   /** The JSON text of the value, or null. */
@@ -64,7 +66,7 @@ export async function sendSignal(
         throw isCoordinatorTopicMissing(thrown) ? noSuchWorkGroup(group) : thrown;
       },
     );
-  const { job, outcome } = await send().catch(async (thrown) => {
+  const { job, outcome, isLate } = await send().catch(async (thrown) => {
     if (toTrilogError(thrown).code !== "no_such_group" || !await createGroup?.()) throw thrown;
     return await send();
   });
@@ -81,9 +83,9 @@ export async function sendSignal(
   const reason = sentence`${groupNoun(group)} knows no such job. ${causes}`;
   const refusal = job === null
     ? new TrilogError("no_such_job", sentence`${action}: ${reason}`)
-    : new TrilogError("job_finished", `${action}: it is finished`);
-  // A delayed attempt may still reach a job that is added under this id.
-  throw isLost && address === null ? refusalAfterLostAttempt(refusal) : refusal;
+    : new TrilogError("job_finished", `${action}: ${isLate ? LATE_REASON : "it is finished"}`);
+  // A delayed attempt may still reach a job that is added under this id, or a later wait.
+  throw isLost && (address === null || isLate) ? refusalAfterLostAttempt(refusal) : refusal;
 }
 
 /** Returns all pages of a job's timeline, with its values as JSON text. */

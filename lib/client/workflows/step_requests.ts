@@ -26,6 +26,7 @@ export const NO_FIELDS: Omit<StepCall, "kind" | "name"> = {
   reportsPermanent: false,
   version: 0,
   endMessages: null,
+  refuseLate: false,
 };
 
 /** A handler's `catch` would swallow an exception, so a wait that ends the run never settles. */

@@ -38,6 +38,8 @@ const FENCED: StepResponse = {
 export class StepSender {
   private pending: PendingStep[] = [];
   private isSending = false;
+  /** Whether a server has accepted that option, so that such waits can share a request. */
+  private knowsRefuseLate = false;
 
   constructor(private readonly access: PartitionRequests, private readonly group: string) {}
 
@@ -47,11 +49,14 @@ export class StepSender {
       const response = await new Promise<StepResponse>((resolve, reject) => {
         const step = { request, isAbandoned, resolve, reject };
         // The check of children needs other servers, and must not delay the steps of other jobs.
-        // Nor must they share the refusal of an older server, which a save with messages gets.
-        if (request.kind === "children" || request.sendsWithSave) return void this.sendAll([step]);
+        // Nor must they share the refusal of an older server, which later options get.
+        const isAlone = request.kind === "children" || request.sendsWithSave ||
+          (request.refuseLate && !this.knowsRefuseLate);
+        if (isAlone) return void this.sendAll([step]);
         this.pending.push(step);
         this.schedule();
       });
+      if (request.refuseLate && response.status === "suspended") this.knowsRefuseLate = true;
       if (!TRANSIENT_CODES.has(response.error?.code)) return response;
       await sleep(this.access.clock, RETRY_DELAY_MS);
     }

@@ -107,6 +107,12 @@ export interface WaitForOptions {
   readonly signals?: readonly string[] | undefined;
   /** The time after which the wait ends without a signal. By default it has no limit. */
   readonly timeoutMs?: number | undefined;
+  /**
+   * Whether the job refuses these signals with `job_finished` once the wait has timed out, so that
+   * none is accepted and then never consumed. A later wait for them, or a restart, accepts them
+   * again. It needs feature level 9.
+   */
+  readonly refuseLate?: boolean | undefined;
 }
 
 /** The options of `job.children`. */

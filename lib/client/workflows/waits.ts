@@ -16,7 +16,10 @@ import { invalidCall } from "./step_names.ts";
 import type { ChildOutcome, ChildrenOptions, WaitForOptions } from "./step_types.ts";
 
 export type WaitFields = Partial<
-  Pick<StepCall, "forMs" | "untilMs" | "signals" | "messages" | "repairable" | "reportsPermanent">
+  Pick<
+    StepCall,
+    "forMs" | "untilMs" | "signals" | "messages" | "repairable" | "reportsPermanent" | "refuseLate"
+  >
 >;
 
 const NO_RESULT: Omit<ChildOutcome, "address" | "state"> = {
@@ -51,12 +54,12 @@ export function sleepUntilFields(name: string, time: Date | number): WaitFields 
 }
 
 export function signalFields(name: string, options: WaitForOptions): WaitFields {
-  requireKnownOptions(options, ["signals", "timeoutMs"]);
-  const { signals = [name], timeoutMs } = options;
+  requireKnownOptions(options, ["signals", "timeoutMs", "refuseLate"]);
+  const { signals = [name], timeoutMs, refuseLate = false } = options;
   const isValid = Array.isArray(signals) && signals.length > 0 &&
     signals.every((signal) => problemOfStepName(signal) === null);
   if (!isValid) throw invalidCall("begin wait", name, "its signals are not a list of valid names");
-  return { signals, forMs: timeoutOf(timeoutMs) };
+  return { signals, forMs: timeoutOf(timeoutMs), refuseLate: flagOption("refuseLate", refuseLate) };
 }
 
 /** Returns the sources of those items of a list that are children. */

@@ -9,6 +9,7 @@ import {
   type ChildEnding,
   type ChildEntry,
   recordedSignal,
+  refuseLateField,
   stepErrorField,
   stepFields,
   type StoredSignal,
@@ -31,6 +32,7 @@ export const storedStep = t.record({
   /** The request that has stored the value of a cursor, or null. */
   lastSave: t.nullable(t.record({ delivery: t.whole, sequence: t.whole })),
   error: stepErrorField,
+  refuseLate: refuseLateField,
 });
 export type StoredStep = t.Decoded<typeof storedStep>;
 
@@ -213,6 +215,17 @@ export function withoutStep(record: JobRecord, step: StoredStep): JobRecord {
 
 export function isOpen({ endedAtMs }: StoredStep): boolean {
   return endedAtMs === null;
+}
+
+/** Returns whether a step is a wait with `refuseLate` that has timed out. */
+export function isRefusing(step: Pick<StoredStep, "refuseLate" | "endedAtMs" | "signal">): boolean {
+  return step.refuseLate && step.endedAtMs !== null && step.signal === null;
+}
+
+/** The last wait that accepts a signal decides, so a later wait or a restart accepts it again. */
+export function refusesSignal(record: JobRecord | undefined, name: string): boolean {
+  const wait = record?.steps.findLast(({ signals }) => signals?.includes(name));
+  return wait !== undefined && isRefusing(wait);
 }
 
 export function hasStoredFailure(record: Pick<JobRecord, "steps"> | undefined): boolean {

@@ -1,15 +1,18 @@
 /**
  * This module keeps jobs from the workers that would misread their records: those with too low a
  * version, and those that would take a stored failure for a value. A job that is next in line for such
- * a worker is postponed, so that the jobs behind it still run.
+ * a worker is postponed, so that the jobs behind it still run. So is one that must wait for a
+ * cancelled job (`replacements.ts`).
  */
 
+import type { BatchRecord } from "../../protocol/batch/batch_reader.ts";
 import type { Delivery, WorkRequest } from "../../protocol/jobs/work.ts";
 import type { GroupMachine } from "../machine.ts";
 import type { SharePartition } from "../jobs/table/work_group.ts";
 import type { Round } from "../jobs/dispatch/round.ts";
 import { roundedDueTime } from "../jobs/work_rules.ts";
 import { hasStoredFailure, type JobRecord, lifetimeOf } from "./job_record.ts";
+import { cancellingCountOf, mustAwaitCancelled } from "./replacements.ts";
 import type { JobVersions } from "../../protocol/jobs/job_versions.ts";
 
 /** The delay grows with the number of postponed jobs, which bounds the changes per second. */
@@ -39,14 +42,18 @@ export class PostponedJobs {
   }
 
   /** Postpones a due job if a worker must not get it, and returns whether it has done so. */
-  postpone(worker: Abilities, owner: SharePartition, offset: number, round: Round): boolean {
-    const needed = unmetNeedOf(worker, this.machine.records.get(owner.number, offset));
+  postpone(worker: Abilities, owner: SharePartition, message: BatchRecord, round: Round): boolean {
+    const { machine } = this;
+    const { offset } = message;
+    if (mustAwaitCancelled(machine, owner, message)) {
+      defer(owner, offset, cancellingCountOf(machine, machine.group(owner.group)!), round);
+      return true;
+    }
+    const needed = unmetNeedOf(worker, machine.records.get(owner.number, offset));
     if (needed === null) return false;
     const { size } = this.postponed.getOrInsertComputed(owner, () => new Map()).set(offset, needed);
     this.lastNeeded.set(owner, needed);
-    const delayMs = Math.min(Math.max(size * DELAY_PER_JOB_MS, MIN_DELAY_MS), MAX_DELAY_MS);
-    const untilMs = roundedDueTime(round.nowMs, delayMs);
-    round.changes.add(owner.number, "defer", offset, offset + 1, { untilMs });
+    defer(owner, offset, size, round);
     return true;
   }
 
@@ -102,6 +109,12 @@ export class PostponedJobs {
       else yield needed;
     }
   }
+}
+
+function defer(owner: SharePartition, offset: number, jobCount: number, round: Round): void {
+  const delayMs = Math.min(Math.max(jobCount * DELAY_PER_JOB_MS, MIN_DELAY_MS), MAX_DELAY_MS);
+  const untilMs = roundedDueTime(round.nowMs, delayMs);
+  round.changes.add(owner.number, "defer", offset, offset + 1, { untilMs });
 }
 
 /** Returns what a worker lacks to run a job, or null if it may get the job. */

@@ -60,6 +60,7 @@ export class PartitionRecords {
     if (hasRun || signals.length > 0) this.begunCount += sign;
     if (hasStoredFailure(record)) this.failedCount += sign;
     this.flagSum += sign * (2 * ((interruptedAfter ?? -1) + 1) + Number(record.hasReportedDeath));
+    for (const { refuseLate } of steps) if (refuseLate) this.flagSum += sign;
     const isEarly = !hasRun && link === null && interruptedAfter === null;
     if (isEarly) this.earlyBytes += sign * bytes;
     const operation = sign === 1 ? "add" : "delete";

@@ -6,6 +6,7 @@ import {
   isOpen,
   type JobRecord,
   lifetimeOf,
+  refusesSignal,
   withFields,
   withLifetime,
 } from "./job_record.ts";
@@ -23,12 +24,12 @@ function receiverOf({ state }: StepContext, { sharePartition, offset }: SignalTr
   return { owner, record };
 }
 
-/** Stores a new signal, and wakes the job if it awaits the signal. */
+/** Stores a new signal unless it is late, and wakes the job if it awaits the signal. */
 export function applySignal(context: StepContext, signal: SignalWrite): void {
   const { offset, name, value, digest = null } = signal;
   const receiver = receiverOf(context, signal);
   const record = receiver && withRequest(receiver.record, signal);
-  if (receiver === null || record === null) return;
+  if (receiver === null || record === null || refusesSignal(record, name)) return;
   const signals = [...record.signals, { name, value, atMs: context.timeMs, digest }];
   context.state.records.set(withFields(record, { signals }));
   receiver.owner.table.touch(offset);

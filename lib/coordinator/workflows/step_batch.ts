@@ -14,6 +14,7 @@ import { storedLogTime } from "../../base/time/time_kinds.ts";
 import { sentMessage } from "../../protocol/jobs/job_messages.ts";
 import {
   notice,
+  refuseLateField,
   signalDigestField,
   stepErrorField,
   WRITE_KINDS,
@@ -56,6 +57,7 @@ const stepWrite = t.record({
   error: stepErrorField,
   version: t.since(WORKFLOW_VERSIONS_LEVEL, t.whole, 0),
   endMessages: t.since(WORKFLOW_VERSIONS_LEVEL, t.nullable(t.list(endMessage)), null),
+  refuseLate: refuseLateField,
 }, {
   toList: (
     write,
@@ -77,6 +79,7 @@ const stepWrite = t.record({
     write.error,
     write.version,
     write.endMessages,
+    write.refuseLate,
   ],
   fromList: (values) => ({
     sharePartition: values[0],
@@ -96,6 +99,7 @@ const stepWrite = t.record({
     error: values[14],
     version: values[15],
     endMessages: values[16],
+    refuseLate: values[17],
   }),
 });
 export type StepWrite = t.Decoded<typeof stepWrite>;

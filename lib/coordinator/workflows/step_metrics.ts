@@ -11,6 +11,7 @@ import { type DeadRecords, deadRecordsOf } from "./dead_records.ts";
 import type { StepLimits } from "./step_limits.ts";
 import type { PostponedJobs } from "./postponed_jobs.ts";
 import type { JobVersions } from "../../protocol/jobs/job_versions.ts";
+import { awaitedJobsOf } from "./replacements.ts";
 import { versionCountsOf } from "./version_counts.ts";
 
 const HIDDEN_REASON = "it is shown with the job, to users who may inspect its queue";
@@ -45,21 +46,25 @@ export function stepFamilies(
     return [...names].map((name) => {
       const group = machine.group(name);
       const versions = versionCountsOf(machine, partition.postponedJobs, name);
-      const hasProblem = failures.has(name) || dropped.has(name) ||
+      const awaited = group === undefined ? [] : awaitedJobsOf(machine, group);
+      const hasProblem = failures.has(name) || dropped.has(name) || awaited.length > 0 ||
         versions.held + versions.stopped + versions.postponed > 0 ||
         partition.postponedJobs.countOf(name) > 0 ||
         (dead.get(name)?.ratio ?? 0) >= DEAD_RECORDS_WARNING_RATIO ||
         (group !== undefined && partition.limits.pressureOn(group) !== null);
-      return { partition, name, group, dead: dead.get(name), versions, hasProblem };
+      return { partition, name, group, dead: dead.get(name), versions, awaited, hasProblem };
     });
   });
   // Findings and alerts see only the groups that are exported.
   if (groups.length > MAX_QUEUES) {
     groups.sort((left, right) => Number(right.hasProblem) - Number(left.hasProblem));
   }
-  for (const { partition, name, group, dead, versions } of groups.slice(0, MAX_QUEUES)) {
+  for (const { partition, name, group, dead, versions, awaited } of groups.slice(0, MAX_QUEUES)) {
     if (group?.settings.steps) addRecords(collector, partition, group, dead);
     addObstacles(collector, name, versions, showsReasons);
+    if (awaited[0]) {
+      collector.add("trilog_jobs_await_cancelled", [name, awaited[0]], awaited.length);
+    }
     addOutbox(collector, partition, name, nowMs);
   }
   return collector.families();

@@ -30,6 +30,7 @@ import {
   isOpen,
   isVersioned,
   lifetimeOf,
+  refusesSignal,
   stepNamed,
 } from "./job_record.ts";
 import { RoundWrites } from "./round_writes.ts";
@@ -209,21 +210,23 @@ export class StepTracker {
   }
 
   /** Stores a signal. Rejects with `storage_full` if the job or the partition has no room for it. */
-  async signal(signal: SignalWrite): Promise<"stored" | "duplicate" | "finished"> {
+  async signal(signal: SignalWrite): Promise<"stored" | "duplicate" | "late" | "finished"> {
     const { machine } = this.options;
     const { sharePartition, offset, requestId } = signal;
     const isStored = () => machine.records.hasSignalRequest(sharePartition, offset, requestId);
+    const isLate = () => refusesSignal(machine.records.get(sharePartition, offset), signal.name);
     const outcome = await this.writes.submit(WRITE_BYTES + bytesOfSignal(signal), (round) => {
       const wasStored = isStored();
       if (wasStored) round.marks?.reach("signal_repeated");
       const problem = wasStored ? null : this.growth.problemOfSignal(signal, round);
       if (problem === null) round.changes.steps.add("signals", signal);
-      const wakes = problem === null && !wasStored &&
+      const wakes = problem === null && !wasStored && !isLate() &&
         isWokenBy(machine.records.get(sharePartition, offset), signal.name);
       if (wakes) round.changes.add(sharePartition, "wake", offset, offset + 1);
       return () => {
         // A repetition in the same round may have taken the last room.
         if (wasStored || isStored()) return "stored" as const;
+        if (isLate()) return "late" as const;
         if (problem !== null) return new TrilogError("storage_full", problem, { retryable: false });
         const owner = machine.sharePartition(sharePartition);
         return owner && isUnfinished(owner, offset) ? "duplicate" as const : "finished" as const;
@@ -308,7 +311,7 @@ function writeOf(
   const untilMs = deadlineOf(request, round);
   const isDate = request.forMs === null || time.clusterSteps.lagMs === 0;
   const endsAtDate = level() >= BACKDATED_STATE_LEVEL && untilMs !== null && isDate;
-  const { sequence, sendsWithSave, error, version, endMessages } = request;
+  const { sequence, sendsWithSave, error, version, endMessages, refuseLate } = request;
   return {
     ...write,
     sequence,
@@ -319,6 +322,7 @@ function writeOf(
     error,
     version,
     endMessages,
+    refuseLate,
   };
 }
 

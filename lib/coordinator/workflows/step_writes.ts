@@ -152,6 +152,7 @@ function withEnd(
     suspendedDelivery: step.suspendedDelivery,
     lastSave,
     error,
+    refuseLate: false,
   };
 }
 
@@ -190,6 +191,7 @@ function newStep(write: StepWrite, kind: StepKind, attempt: number, timeMs: numb
     suspendedDelivery: 0,
     lastSave: null,
     error: null,
+    refuseLate: false,
   };
 }
 
@@ -206,8 +208,9 @@ function applyWait(
   if (begun.children !== null && stepNamed(before, begun.name) === undefined) {
     sendChildren(context, owner, write);
   }
-  // A deployment may have changed the signals of this wait, or removed the job's earlier wait.
-  const step = { ...begun, signals: write.kind === "signal" ? write.signals : null };
+  // A deployment may have changed the options of this wait, or removed the job's earlier wait.
+  const signals = write.kind === "signal" ? write.signals : null;
+  const step = { ...begun, signals, refuseLate: write.refuseLate };
   let record = before.steps
     .filter((other) => isOpen(other) && other.children === null && other.name !== step.name)
     .reduce((record, other) => withoutOpenWait(record, other, timeMs), before);

@@ -4,11 +4,13 @@ import {
   type JobVersions,
   type Obstacle,
   postponementReason,
+  replacementReason,
 } from "../../protocol/jobs/job_versions.ts";
 import type { GroupMachine } from "../machine.ts";
 import type { SharePartition } from "../jobs/table/work_group.ts";
 import { lifetimeOf } from "./job_record.ts";
 import type { PostponedJobs } from "./postponed_jobs.ts";
+import { jobAwaitedBy } from "./replacements.ts";
 
 const MAX_EXAMPLES = 3;
 
@@ -21,6 +23,11 @@ export function obstacleOf(
   owner: SharePartition,
   offset: number,
 ): Obstacle | null {
+  const awaits = jobAwaitedBy(machine, owner, offset);
+  if (awaits !== null) {
+    const { ordered } = machine.group(owner.group)!.settings;
+    return { kind: "postponed", reason: replacementReason(awaits, ordered), awaits };
+  }
   const lifetime = machine.records.get(owner.number, offset)?.lifetime;
   const state = lifetime && owner.table.at(offset)?.state;
   if (!lifetime || state === "dead" || state === "copied") return null;

@@ -32,5 +32,5 @@ export function wakeRequestOf(
   if (deadline === null || (stored !== undefined && !isOpen(stored))) return null;
   const name = `${WAKE_SIGNAL} ${record.steps.filter((step) => !isOpen(step)).length}`;
   const fields = { signals: [WAKE_SIGNAL], forMs: 0, untilMs: null, messages: [], error: null };
-  return { ...request, kind: "signal", name, ...fields };
+  return { ...request, kind: "signal", name, ...fields, refuseLate: false };
 }

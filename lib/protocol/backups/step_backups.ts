@@ -7,7 +7,13 @@ import * as t from "../../base/encoding/codec.ts";
 import { JOB_STEPS_LEVEL, WORKFLOWS_LEVEL } from "../../base/levels.ts";
 import { leaseFields } from "./backups.ts";
 import { contentFields } from "../jobs/job_messages.ts";
-import { notice, recordedSignal, stepErrorField, stepFields } from "../jobs/job_steps.ts";
+import {
+  notice,
+  recordedSignal,
+  refuseLateField,
+  stepErrorField,
+  stepFields,
+} from "../jobs/job_steps.ts";
 import { method, partitionFields, readMethod } from "../method.ts";
 import { childHeader, parentLink } from "../jobs/parent_link.ts";
 import { savedSharePartition, workSettings } from "../jobs/work.ts";
@@ -22,7 +28,12 @@ const BACKUP = { since: JOB_STEPS_LEVEL, act: "back up jobs with steps" } as con
 const savedRecord = t.record({
   partition: t.whole,
   offset: t.whole,
-  steps: t.list(t.record({ ...stepFields, token: t.nullable(t.token), error: stepErrorField })),
+  steps: t.list(t.record({
+    ...stepFields,
+    token: t.nullable(t.token),
+    error: stepErrorField,
+    refuseLate: refuseLateField,
+  })),
   signals: t.list(recordedSignal),
   signalRequests: t.list(t.token),
   link: t.nullable(parentLink),

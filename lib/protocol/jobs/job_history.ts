@@ -4,10 +4,11 @@
  *
  * An entry has the key and the value of its job, the time of the ending as its timestamp, and two
  * headers in MessagePack. The first is a small summary, which is all that most searches decode. The
- * second holds the details. Further headers follow if steps have failed or the job has restarted,
- * because the readers of earlier releases would skip an entry whose details had a further field. Texts
- * are stored as plain UTF-8, so a search may look for their bytes before it decodes anything. Any
- * producer of the topic can write any message, so the decoders return null instead of throwing.
+ * second holds the details. Further headers follow for failed steps, unconsumed signals and restarts,
+ * because the readers of earlier releases would skip an entry whose details had a further field. Those
+ * readers expect the failures third and the restarts last. Texts are stored as plain UTF-8, so a search
+ * may look for their bytes before it decodes anything. Any producer of the topic can write any
+ * message, so the decoders return null instead of throwing.
  */
 
 import { utf8Length } from "../../base/encoding/bytes.ts";
@@ -22,6 +23,7 @@ import { groupJob } from "./parent_link.ts";
 export const SUMMARY_HEADER = "trilog-history";
 export const DETAILS_HEADER = "trilog-history-details";
 const FAILURES_HEADER = "trilog-history-failures";
+const SIGNALS_HEADER = "trilog-history-signals";
 const RESTARTS_HEADER = "trilog-history-restarts";
 export const GAP_HEADER = "trilog-history-gap";
 
@@ -123,6 +125,7 @@ export const entrySummary: t.Codec<EntrySummary> = t.record<EntrySummary>({
 const entryStep = t.record(stepFields);
 export type EntryStep = t.Decoded<typeof entryStep> & { readonly error?: StoredStepError | null };
 const failedSteps = t.list(t.record({ step: t.text, error: stepError }));
+const signalNames = t.list(t.text);
 
 /** All times of the details are dates. */
 export const entryDetails = t.record({
@@ -173,6 +176,8 @@ export interface HistoryEntry {
   readonly key: Uint8Array | null;
   readonly value: Uint8Array | null;
   readonly details: EntryDetails;
+  /** The name of each signal that no wait has consumed, oldest first. It is absent without any. */
+  readonly droppedSignals?: readonly string[];
   /** It is absent unless the job has restarted. The steps are then those after its last restart. */
   readonly restarts?: number;
 }
@@ -187,6 +192,10 @@ export function encodeEntry(entry: HistoryEntry): HistoryMessage {
   const failed = details.steps.flatMap(({ name, error }) => error ? [{ step: name, error }] : []);
   if (failed.length > 0) {
     headers.push({ key: FAILURES_HEADER, value: packTemporary(failedSteps.encode(failed)) });
+  }
+  if (entry.droppedSignals?.length) {
+    const value = packTemporary(signalNames.encode(entry.droppedSignals));
+    headers.push({ key: SIGNALS_HEADER, value });
   }
   if (entry.restarts) headers.push({ key: RESTARTS_HEADER, value: packTemporary(entry.restarts) });
   return { key, value, timestampMs: summary.endedAtMs, headers };
@@ -224,7 +233,10 @@ export function entryOf(message: Omit<HistoryMessage, "timestampMs">): HistoryEn
   if (summary === null || details === null) return null;
   const { key, value, headers } = message;
   const restarts = decoded(t.whole, headers.at(-1), RESTARTS_HEADER, MAX_SUMMARY_BYTES);
-  return { summary, key, value, details, ...restarts && { restarts } };
+  const ofSignals = headers.find((header) => header.key === SIGNALS_HEADER);
+  const droppedSignals = decoded(signalNames, ofSignals, SIGNALS_HEADER, MAX_ENTRY_LABEL_BYTES);
+  const optional = { ...droppedSignals && { droppedSignals }, ...restarts && { restarts } };
+  return { summary, key, value, details, ...optional };
 }
 
 /** Returns a gap, or null if the message is not one. */

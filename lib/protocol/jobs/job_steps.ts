@@ -8,6 +8,7 @@ import * as t from "../../base/encoding/codec.ts";
 import {
   CHILD_TIMEOUTS_LEVEL,
   JOB_STEPS_LEVEL,
+  LATE_SIGNALS_LEVEL,
   REPAIRABLE_CHILDREN_LEVEL,
   SAVE_MESSAGES_LEVEL,
   WORKFLOW_VERSIONS_LEVEL,
@@ -90,6 +91,9 @@ export function stepErrorJson({ name, message, mayHaveSucceeded }: StoredStepErr
   return { name, message, may_have_succeeded: mayHaveSucceeded };
 }
 
+/** Whether a wait, once it has timed out, makes its job refuse the signals that it accepted. */
+export const refuseLateField = t.since(LATE_SIGNALS_LEVEL, t.flag, false);
+
 const stepRequestFields = t.record({
   sharePartition: t.whole,
   offset: t.whole,
@@ -123,6 +127,7 @@ const stepRequestFields = t.record({
   version: t.since(WORKFLOW_VERSIONS_LEVEL, t.whole, 0),
   /** The messages that a step stores for the end of its job. */
   endMessages: t.since(WORKFLOW_VERSIONS_LEVEL, t.nullable(t.list(endMessage)), null),
+  refuseLate: refuseLateField,
 });
 export type StepRequest = t.Decoded<typeof stepRequestFields>;
 
@@ -199,6 +204,8 @@ export const signalJobMethod = method("groups.signal_job", {
   job: t.nullable(pinnedAddress),
   /** It is `duplicate` if the job has a signal of this name that it has not consumed yet. */
   outcome: t.word("stored", "duplicate", "finished"),
+  /** With `finished`, whether the job is still unfinished, and a wait with `refuseLate` has refused. */
+  isLate: t.since(LATE_SIGNALS_LEVEL, t.flag, false),
 }, STEPS);
 export type SignalRequest = RequestOf<typeof signalJobMethod>;
 

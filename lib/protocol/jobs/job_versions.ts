@@ -1,7 +1,7 @@
 /** PURE. This module declares what lets the job of a workflow outlive the releases of its code. */
 
 import * as t from "../../base/encoding/codec.ts";
-import { WORKFLOW_VERSIONS_LEVEL } from "../../base/levels.ts";
+import { AWAITED_JOBS_LEVEL, WORKFLOW_VERSIONS_LEVEL } from "../../base/levels.ts";
 import { partitionFields, readMethod, type ResponseOf } from "../method.ts";
 import { sentMessage } from "./job_messages.ts";
 import { utf8Length } from "../../base/encoding/bytes.ts";
@@ -37,12 +37,35 @@ export type Mismatch = t.Decoded<typeof mismatch>;
 export const OBSTACLE_KINDS = ["held", "stopped", "postponed"] as const;
 
 /** Why the workers that ask for an unfinished job cannot continue it. The reason names the remedy. */
-export const obstacleField = t.since(
-  WORKFLOW_VERSIONS_LEVEL,
-  t.nullable(t.record({ kind: t.word(...OBSTACLE_KINDS), reason: t.text })),
-  null,
-);
-export type Obstacle = NonNullable<t.Decoded<typeof obstacleField>>;
+export type Obstacle = {
+  readonly kind: typeof OBSTACLE_KINDS[number];
+  readonly reason: string;
+  /** The address of the cancelled job, if a postponed job waits for one and not for a version. */
+  readonly awaits?: string;
+};
+
+const wireObstacle = t.record({
+  kind: t.word(...OBSTACLE_KINDS),
+  reason: t.text,
+  awaits: t.since(AWAITED_JOBS_LEVEL, t.nullable(t.text), null),
+});
+
+/** Users receive an obstacle as it is decoded, so one that awaits no job lacks that field. */
+const obstacle: t.Codec<Obstacle> = {
+  ...wireObstacle,
+  encode: (value, ...rest) => wireObstacle.encode({ awaits: null, ...value }, ...rest),
+  decode(...given) {
+    const { awaits, ...fields } = wireObstacle.decode(...given);
+    return awaits === null ? fields : { ...fields, awaits };
+  },
+};
+export const obstacleField = t.since(WORKFLOW_VERSIONS_LEVEL, t.nullable(obstacle), null);
+
+/** Returns why a job is postponed that has the id of a cancelled one. Order rules out `force`. */
+export function replacementReason(address: string, isOrdered: boolean): string {
+  return `it starts when the cancelled job ${address}, which has its id, has finished its running ` +
+    `steps${isOrdered ? "" : `. If a step hangs, cancel ${address} by that address with force`}`;
+}
 
 /** Returns why jobs are postponed that need a worker with some version. */
 export function postponementReason(version: number): string {

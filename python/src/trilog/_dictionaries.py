@@ -186,10 +186,13 @@ class ObstacleDict(TypedDict):
     """Why the workers of a workflow cannot continue a job."""
 
     #: A held job does not match its handler, and loses no attempts. A stopped one has lost an
-    #: attempt for that. A postponed one waits for a worker with a higher version.
+    #: attempt for that. A postponed one waits for a worker with a higher version, or for the job
+    #: in `awaits`.
     kind: Literal["held", "stopped", "postponed"]
     #: The cause and the remedy.
     reason: str
+    #: The address of a cancelled job with the same id, which must end first.
+    awaits: NotRequired[str]
 
 
 class JobDict(TypedDict):

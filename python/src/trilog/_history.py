@@ -1,6 +1,6 @@
 """All that is stored about one job."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Literal
 
@@ -38,6 +38,8 @@ class JobHistory(FoundJob):
     lines: list[LogLine]
     #: Whether `lines` is empty because the user may not consume from their topic.
     lines_hidden: bool
+    #: The name of each signal that a finished job accepted and never consumed, oldest first.
+    dropped_signals: list[str] = field(default_factory=list)
 
     @property
     def timeline(self) -> Timeline:
@@ -53,4 +55,5 @@ def history_of(response: Fields) -> JobHistory:
         **vars(found_job_of(response["job"])),
         **{name: response[name] for name in names},
         lines=convert(list[LogLine], response["lines"], "read the history"),
+        dropped_signals=response.get("dropped_signals", []),
     )

@@ -352,10 +352,20 @@ class Job(BaseJob[Input]):
         self._wait(waits.sleep_until(name, time))
 
     def wait_for(
-        self, name: str, *, signals: Iterable[str] | None = None, timeout: Duration | None = None
+        self,
+        name: str,
+        *,
+        signals: Iterable[str] | None = None,
+        timeout: Duration | None = None,
+        refuse_late: bool = False,
     ) -> Signal | None:
-        """Waits for one of `signals`, by default the one called `name`. A timeout gives None."""
-        return waits.signal_of(self._wait(waits.wait_for(name, signals, timeout)))
+        """Waits for one of `signals`, by default the one called `name`. A timeout gives None.
+
+        With `refuse_late`, the job refuses these signals with `job_finished` once the wait has
+        timed out, so that none is accepted and then never consumed. A later wait for them, or a
+        restart, accepts them again. That needs feature level 9.
+        """
+        return waits.signal_of(self._wait(waits.wait_for(name, signals, timeout, refuse_late)))
 
     def children(
         self,
@@ -605,10 +615,15 @@ class AsyncJob(BaseJob[Input]):
         await self._wait(waits.sleep_until(name, time))
 
     async def wait_for(
-        self, name: str, *, signals: Iterable[str] | None = None, timeout: Duration | None = None
+        self,
+        name: str,
+        *,
+        signals: Iterable[str] | None = None,
+        timeout: Duration | None = None,
+        refuse_late: bool = False,
     ) -> Signal | None:
         """See `Job.wait_for`."""
-        return waits.signal_of(await self._wait(waits.wait_for(name, signals, timeout)))
+        return waits.signal_of(await self._wait(waits.wait_for(name, signals, timeout, refuse_late)))
 
     async def children(
         self,

@@ -194,6 +194,21 @@ Deno.test("a replay warns of nested steps and outside cursors, with which old jo
     for (const job of jobs) await job.signal("go").then(() => job.result());
   }));
 
+Deno.test("a replay warns once about each stored step that is waived and not called", () =>
+  releaseScenario(async ({ orders, release, deploy, steps, reaches }) => {
+    await deploy(1, around(steps, ["charge", "refund"], []));
+    for (const job of await orders.addMany([{ data: 1 }, { data: 2 }])) {
+      await reaches(job, "suspended");
+    }
+    const { jobs, warnings } = await replayJobs(release(2), async (job) => {
+      for (const name of ["charge", "refund", "go", "never stored"]) job.waive(name);
+      await steps(job, "charge", "ship");
+    });
+    assertEquals(jobs.map(({ outcome }) => outcome), ["continues", "continues"]);
+    assertEquals(warnings.length, 2);
+    assertMatch(warnings.join("\n"), /stored step .?refund.*waives.*\n.*stored wait .?go.*waives/);
+  }));
+
 Deno.test("below feature level 8, versions and signal ids are refused", () =>
   scenario(
     async ({ client }) => {

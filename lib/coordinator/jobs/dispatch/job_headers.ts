@@ -5,6 +5,7 @@ import type { Dates } from "../../../base/time/dates.ts";
 import type { DateMs, LogMs } from "../../../base/time/time_kinds.ts";
 import type { BatchRecord } from "../../../protocol/batch/batch_reader.ts";
 import { timeOfHeader } from "../../../protocol/jobs/delays.ts";
+import { ID_HEADER, MAX_ID_BYTES } from "../../../protocol/jobs/job_ids.ts";
 import {
   type JobPriority,
   NOT_BEFORE_HEADER,
@@ -16,6 +17,11 @@ function headerText({ headers }: Pick<BatchRecord, "headers">, name: string): st
   if (headers.length === 0) return null;
   const value = headers.find(({ key }) => key === name)?.value ?? null;
   return value === null ? null : displayText(value);
+}
+
+export function idIn({ headers }: Pick<BatchRecord, "headers">): string | null {
+  const bytes = headers.findLast(({ key }) => key === ID_HEADER)?.value ?? null;
+  return bytes === null || bytes.length > MAX_ID_BYTES ? null : displayText(bytes);
 }
 
 /** Returns the time in a header, or 0 if there is none. */

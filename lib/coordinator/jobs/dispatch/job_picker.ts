@@ -89,7 +89,7 @@ export class JobPicker {
       // The queue keeps its turn for the next request.
       if (record === null) return;
       const queue = this.candidates[number].at(-1)!;
-      if (pending.postpones?.(queue.owner.sharePartition, record.offset, this.round)) {
+      if (pending.postpones?.(queue.owner.sharePartition, record, this.round)) {
         queue.due.shift();
         if (this.isFair) this.findFairHead(number);
         else this.findHead(number);

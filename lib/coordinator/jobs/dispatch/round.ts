@@ -33,7 +33,7 @@ export interface JobRequest {
   /** The delivery id for the jobs that this round may send early, or 0 if it may send none. */
   earlyId?: number;
   /** Postpones a due job if the worker must not get it, and returns whether it has done so. */
-  postpones?: ((owner: SharePartition, offset: number, round: Round) => boolean) | null;
+  postpones?: ((owner: SharePartition, message: BatchRecord, round: Round) => boolean) | null;
 }
 
 /** A full round leaves scanning and key checks to the next round. `pendingChanges` are yet to be added. */

@@ -1,10 +1,9 @@
 /** PURE. This module builds the entry of a finished job from its result, its message and its details. */
 
-import { displayText } from "../../../base/encoding/bytes.ts";
 import type { DateMs, LogMs } from "../../../base/time/time_kinds.ts";
 import type { BatchRecord } from "../../../protocol/batch/batch_reader.ts";
 import type { DetailsState, EntryStep, HistoryEntry } from "../../../protocol/jobs/job_history.ts";
-import { ID_HEADER, MAX_ID_BYTES } from "../../../protocol/jobs/job_ids.ts";
+import { idIn } from "../dispatch/job_headers.ts";
 import type { StoredResult } from "../results/group_results.ts";
 import { dateOrNull } from "../results/result_batch.ts";
 import type { StoredStep } from "../../workflows/job_record.ts";
@@ -38,6 +37,7 @@ export function entryFor(
   dateOf: (timeMs: LogMs) => DateMs,
 ): HistoryEntry {
   const errors = details?.errors ?? (result.error === null ? [] : [result.error]);
+  const signals = details?.record?.signals ?? [];
   const input = keepsInputs ? message : null;
   const absence = hasRun || needsMessage({ result }) ? "missing" : "never_ran";
   return {
@@ -48,6 +48,7 @@ export function entryFor(
       offset: result.offset,
       count: result.count,
       raftGroupId: owner.raftGroupId,
+      // A full table of ids leaves a result without the id that its message has.
       id: result.id ?? (message && idIn(message)),
       state: result.outcome,
       attempts: result.attempts,
@@ -69,14 +70,9 @@ export function entryFor(
       steps: details?.record?.steps.map((step) => stepWithDates(step, dateOf)) ?? [],
       parent: details?.record?.link?.parent ?? null,
     },
+    ...signals.length > 0 && { droppedSignals: signals.map(({ name }) => name) },
     ...result.restarts > 0 && { restarts: result.restarts },
   };
-}
-
-/** A full table of ids leaves a result without the id that its message has. */
-function idIn({ headers }: BatchRecord): string | null {
-  const bytes = headers.findLast(({ key }) => key === ID_HEADER)?.value ?? null;
-  return bytes === null || bytes.length > MAX_ID_BYTES ? null : displayText(bytes);
 }
 
 /** Every attempt but the last has failed, so errors that the group did not keep can be counted. */

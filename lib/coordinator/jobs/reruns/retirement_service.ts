@@ -13,7 +13,7 @@ import {
 import type { GroupMachine } from "../../machine.ts";
 import type { SharePartition } from "../table/work_group.ts";
 import { noticesForChildren } from "../../workflows/children.ts";
-import { bytesOfSignal, openChildSteps } from "../../workflows/job_record.ts";
+import { bytesOfSignal, openChildSteps, refusesSignal } from "../../workflows/job_record.ts";
 import { groupJobOf, isUnfinished } from "../../workflows/step_context.ts";
 import type { JobChanges } from "../table/changes.ts";
 import { readChildStates } from "../../workflows/service/child_states.ts";
@@ -117,7 +117,7 @@ function obstacleOf(
   return null;
 }
 
-/** Passes a job's signals to its rerun. They remain an obstacle if that is unknown or has no room. */
+/** Passes a job's signals to its rerun. They remain an obstacle if that cannot take them all. */
 function transferSignals(
   group: GroupCall,
   { number }: SharePartition,
@@ -134,8 +134,23 @@ function transferSignals(
   const bytes = all.reduce((sum, signal) => sum + bytesOfSignal(signal), 0);
   const { signalsPerJob, signalBytesPerJob } = machine.limits;
   if (all.length > signalsPerJob || bytes > signalBytesPerJob) return "signals";
+  if (mayRefuse(machine, to, own, changes)) return "signals";
   changes.steps.add("transfers", { from: { sharePartition: number, offset }, to });
   return null;
+}
+
+/** A wait that the present round writes is applied first, and may time out then. */
+function mayRefuse(
+  { records }: GroupMachine,
+  { sharePartition, offset }: { readonly sharePartition: number; readonly offset: number },
+  signals: readonly { readonly name: string }[],
+  changes: JobChanges,
+): boolean {
+  const closing = changes.steps.encode()?.writes.some((write) =>
+    write.sharePartition === sharePartition && write.offset === offset && write.refuseLate
+  );
+  const record = records.get(sharePartition, offset);
+  return closing || signals.some(({ name }) => refusesSignal(record, name));
 }
 
 /** Returns the unconsumed signals of a job, including those of the present round. */

@@ -185,6 +185,10 @@ export class GroupResults {
     return this.ids.get(sharePartition, offset) ?? null;
   }
 
+  unfinishedWith(id: string): Iterable<OpenId> {
+    return this.ids.withId(id);
+  }
+
   removeId(openId: OpenId): void {
     this.ids.remove(openId);
     this.idBytes -= bytesOfId(openId);

@@ -63,7 +63,7 @@ export async function signalJob(
     isForSignal: true,
   };
   const job = await locateJob(lookup, request);
-  if (job === null) return { job, outcome: "finished" };
+  if (job === null) return { job, outcome: "finished", isLate: false };
   options.access.authorize(principal, "produce", job.topic);
   if (name === WAKE_SIGNAL) options.access.authorize(principal, "consume", job.topic);
   // A backup could otherwise lack this signal, and have the later step of the job that sent it.
@@ -87,7 +87,9 @@ export async function signalJob(
       requestId,
       digest,
     };
-    return { job, outcome: await coordinator.steps.signal(write) };
+    const outcome = await coordinator.steps.signal(write);
+    const isLate = outcome === "late";
+    return { job, outcome: isLate ? "finished" : outcome, isLate };
   });
 }
 

@@ -3,6 +3,7 @@
 import { TrilogError } from "../../../base/errors.ts";
 import {
   JOB_STEPS_LEVEL,
+  LATE_SIGNALS_LEVEL,
   levelOf,
   WORKFLOW_VERSIONS_LEVEL,
   WORKFLOWS_LEVEL,
@@ -22,6 +23,7 @@ import {
 } from "../../../protocol/mod.ts";
 import { requireClusterLevel } from "../../../partition/replica/cluster_level.ts";
 import type { GroupMachine } from "../../machine.ts";
+import { isRefusing } from "../job_record.ts";
 import type { ClosedTopic } from "../outbox/withheld_pages.ts";
 import { problemOfPage, withTimes } from "../saved_steps.ts";
 import { hasSteps, ownerOf } from "../step_context.ts";
@@ -65,6 +67,7 @@ export function serveStepBackups(options: JobServiceOptions): void {
     const page = pauses.view(cutId)?.page(index, maxItems) ?? null;
     if (page !== null && levelOf(call.caller) < WORKFLOWS_LEVEL) requireNoStoredFailure(page);
     if (page !== null && levelOf(call.caller) < WORKFLOW_VERSIONS_LEVEL) requireNoVersions(page);
+    if (page !== null && levelOf(call.caller) < LATE_SIGNALS_LEVEL) requireNoRefusal(page);
     return { page };
   });
   handle(restoreStepsMethod, async (partition, { page }, call) => {
@@ -94,6 +97,14 @@ function requireNoVersions({ records }: ViewPage): void {
     lifetime !== null && (lifetime.highestVersion > 0 || lifetime.signalIds.length > 0);
   if (!records.some(isAffected)) return;
   const reason = "an unfinished job has a version or signal ids, which this release would omit. " +
+    "Use the release of the servers";
+  throw new TrilogError("invalid_argument", `Cannot back up the jobs with steps: ${reason}`);
+}
+
+/** An open wait may lose its option, because the handler repeats the wait before it can time out. */
+function requireNoRefusal({ records }: ViewPage): void {
+  if (!records.some(({ record }) => record.steps.some(isRefusing))) return;
+  const reason = "an unfinished job refuses late signals, which this release would omit. " +
     "Use the release of the servers";
   throw new TrilogError("invalid_argument", `Cannot back up the jobs with steps: ${reason}`);
 }

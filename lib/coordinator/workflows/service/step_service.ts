@@ -3,6 +3,7 @@
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import {
   CHILD_TIMEOUTS_LEVEL,
+  LATE_SIGNALS_LEVEL,
   levelTooLowError,
   REPAIRABLE_CHILDREN_LEVEL,
   WORKFLOW_VERSIONS_LEVEL,
@@ -159,7 +160,7 @@ async function checkedStep(
   try {
     if (!machine.group(group.name)!.settings.steps) throw stepsDisabledError(action, group.name);
     const request = normalized(given, name, action);
-    if (request.version > 0) requireOptions(options, group, request, action);
+    if (request.version > 0 || request.refuseLate) requireOptions(options, group, request, action);
     const isRepeated = stepNamed(machine.records.get(sharePartition, offset), name) !== undefined;
     if (isRepeated && !request.sendsWithSave) {
       return {
@@ -268,6 +269,7 @@ function normalized(request: StepRequest, name: string, action: string): StepReq
     forMs: hasDeadline ? forMs : null,
     untilMs: hasDeadline ? untilMs : null,
     signals: kind === "signal" ? signals : [],
+    refuseLate: kind === "signal" && request.refuseLate,
     messages: isSuccess || isRestart || kind === "children" || sendsWithSave ? messages : [],
   };
 }
@@ -296,6 +298,9 @@ function laterOptionOf(request: StepRequest) {
     act: "create children",
     feature,
   });
+  if (request.refuseLate) {
+    return { needed: LATE_SIGNALS_LEVEL, act: "begin a wait", feature: "refusing late signals" };
+  }
   if (request.version > 0) {
     return { needed: WORKFLOW_VERSIONS_LEVEL, act: "run a workflow", feature: "its version" };
   }

@@ -183,9 +183,10 @@ export const progressField = required(
 const obstacle = record("JobObstacle", {
   kind: required(
     word(...OBSTACLE_KINDS),
-    "A `held` job does not match its handler, and loses no attempts. A `stopped` one has lost an attempt for that. A `postponed` one waits for a worker with a higher version.",
+    "A `held` job does not match its handler, and loses no attempts. A `stopped` one has lost an attempt for that. A `postponed` one waits for a worker with a higher version, or for the job in `awaits`.",
   ),
   reason: required(text, "The cause and the remedy."),
+  awaits: optional(text, "The address of a cancelled job with the same id, which must end first."),
 });
 
 export const obstacleField = optional(

@@ -2,7 +2,7 @@
 
 import { DETAILS_STATES } from "../../../protocol/jobs/job_history.ts";
 import type { Declarations } from "../schema/declaration.ts";
-import { record, required } from "../schema/object_schema.ts";
+import { optional, record, required } from "../schema/object_schema.ts";
 import { flag, list, text, time, whole, word } from "../schema/schema.ts";
 import { oneJob } from "./results.ts";
 import { foundJob } from "./search.ts";
@@ -27,6 +27,10 @@ export const JOB_HISTORY_ROUTES = {
       details: required(
         word(...DETAILS_STATES),
         "It is `kept` if the errors and steps are complete.",
+      ),
+      dropped_signals: optional(
+        list(text),
+        "The name of each signal that a finished job accepted and never consumed, oldest first. It is absent if there is none.",
       ),
       lines: required(list(logLine), "The log lines, oldest first."),
       lines_hidden: required(

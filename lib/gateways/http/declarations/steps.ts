@@ -222,6 +222,10 @@ export const STEP_ROUTES = {
       ),
       until_ms: optional(whole, "The same as a time, in milliseconds since the Unix epoch."),
       signals: optional(list(stepName, MAX_SIGNALS), "The signals that end the wait."),
+      refuse_late: optional(
+        flag,
+        "Whether the job refuses the `signals` with `job_finished` once this wait has timed out. A later wait for them, or a restart, accepts them again. It needs feature level 9.",
+      ),
       children: optional(
         list(newChild, MAX_SENT_MESSAGES, 0),
         "The jobs to create and to wait for. A timeout cancels those that have not ended.",
@@ -239,6 +243,7 @@ export const STEP_ROUTES = {
     rules: {
       needsOneOf: ["seconds", "until_ms", "signals", "children"],
       excludes: { seconds: ["until_ms"], children: ["signals"] },
+      needs: { refuse_late: "signals" },
     },
     answers: {
       suspended: required(

@@ -13,15 +13,17 @@ import { pinnedTargetOf } from "./pinned_jobs.ts";
 export function jobHistoryHandlers(client: ApiClient): Handlers<typeof JOB_HISTORY_ROUTES> {
   return {
     async "GET /groups/{group}/job/history"(exchange, { group, address, id }) {
-      const { job, timeline, details, lines, areLinesHidden } = await readJobHistory(
-        callerClient(client, exchange),
-        group,
-        pinnedTargetOf(exchange, address, id),
-      );
+      const { job, timeline, details, droppedSignals, lines, areLinesHidden } =
+        await readJobHistory(
+          callerClient(client, exchange),
+          group,
+          pinnedTargetOf(exchange, address, id),
+        );
       return success({
         job: foundJobFields(job),
         ...timelineFields(timeline),
         details,
+        ...droppedSignals && { dropped_signals: droppedSignals },
         lines: lines.map(({ atMs, attempt, text }) => ({ time: timeOf(atMs), attempt, text })),
         lines_hidden: areLinesHidden,
       });

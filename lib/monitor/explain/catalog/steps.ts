@@ -124,6 +124,11 @@ export const STEP_FINDINGS = {
         "the corrected code with a higher version.",
     },
   },
+  jobs_await_cancelled: {
+    level: "busy",
+    meaning: "A job waits until a cancelled job with its id has finished its running steps.",
+    label: "replacing jobs",
+  },
   outbox_full: {
     level: "trouble",
     meaning:

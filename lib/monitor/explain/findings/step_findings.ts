@@ -26,7 +26,7 @@ export function explainSteps(
 ): Finding[] {
   const { server, group } = report;
   const ofJobs = [largeRecords, deadRecords, olderWorkers, heldJobs, stoppedJobs, lowerVersions];
-  return [...ofJobs, fullOutbox, failingOutbox, droppedMessages]
+  return [...ofJobs, waitingReplacements, fullOutbox, failingOutbox, droppedMessages]
     .flatMap((rule) => rule(report) ?? [])
     .map(({ code, text, fact, advice, args }) => ({
       ...codeAndLevel(code),
@@ -117,6 +117,22 @@ function lowerVersions({ group, terms, needHigherVersion: jobs }: Report): State
     }: the version of its workers is too low`,
     fact: "delivers no job to a lower version than has run it",
     ...remedyFor(group, jobs),
+  };
+}
+
+function waitingReplacements({ group, terms, replacements }: Report): Statement | null {
+  if (replacements === null) return null;
+  const { count, awaited } = replacements;
+  const subject = count === 1
+    ? `the cancelled job ${awaited}, which has its id, has`
+    : `the cancelled jobs with their ids, such as ${awaited}, have`;
+  return {
+    code: "jobs_await_cancelled",
+    text: `${terms.leading} postpones ${counted(count, "job")} until ${subject} ended`,
+    fact: "lets a cancelled job store its running steps, which must not overlap its replacement",
+    advice: "If a step hangs, cancel the old job by its address with --force, which an ordered " +
+      "queue refuses. The id names the new job. To see the old one",
+    args: `job show ${argumentWord(group)} ${argumentWord(awaited)}`,
   };
 }
 

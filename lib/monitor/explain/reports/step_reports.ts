@@ -23,6 +23,8 @@ export interface StepReport {
   readonly stopped: ObstructedJobs | null;
   /** The jobs for which only workers with too low a version have asked. */
   readonly needHigherVersion: ObstructedJobs | null;
+  /** The jobs that wait for cancelled jobs with their ids, with the address of one of the latter. */
+  readonly replacements: { readonly count: number; readonly awaited: string } | null;
   readonly outboxBytes: number;
   /** The receiver to which nothing could be sent for the longest time, or null. */
   readonly failing: ReceiverEvent | null;
@@ -53,8 +55,9 @@ export function stepReportsIn(server: string, families: readonly MetricFamily[])
   ].map(byGroup);
   const deadRatios = byGroup("dead_records_ratio");
   const postponed = byGroup("need_newer_worker");
+  const replacements = byGroup("await_cancelled");
   const obstructed = ["held", "stopped", "need_higher_version"].map(byGroup);
-  const groups = [held, failing, drops, deadRatios, postponed, ...obstructed]
+  const groups = [held, failing, drops, deadRatios, postponed, replacements, ...obstructed]
     .flatMap((samples) => [...samples.keys()]);
   return [...new Set(groups)].map((group) => {
     const valueIn = (samples: typeof held) => samples.get(group)?.value ?? 0;
@@ -69,6 +72,7 @@ export function stepReportsIn(server: string, families: readonly MetricFamily[])
       const reason = version ? postponementReason(Number(version)) : labelOf(labels, "reason");
       return count > 0 ? { count, reason } : null;
     });
+    const waiting = replacements.get(group);
     return {
       server,
       group,
@@ -82,6 +86,9 @@ export function stepReportsIn(server: string, families: readonly MetricFamily[])
       held: heldJobs,
       stopped,
       needHigherVersion,
+      replacements: waiting
+        ? { count: waiting.value, awaited: labelOf(waiting.labels, "address") }
+        : null,
       outboxBytes: valueIn(outbox),
       failing: eventIn(failing),
       droppedMessages: valueIn(dropped),

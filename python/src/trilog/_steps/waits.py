@@ -55,12 +55,18 @@ def sleep_until(name: str, moment: datetime) -> Wait:
     return Wait(name, "sleep", fields)
 
 
-def wait_for(name: str, signals: Iterable[str] | None, timeout: Duration | None) -> Wait:
+def wait_for(
+    name: str, signals: Iterable[str] | None, timeout: Duration | None, refuse_late: bool
+) -> Wait:
     def fields() -> Fields:
         names = [name] if signals is None else list(signals)
         if isinstance(signals, str) or not names or not all(map(is_name, names)):
             raise invalid(f"begin wait {name!r}", "its signals are not a list of names")
-        return {"signals": names, **_timeout(timeout)}
+        if not isinstance(refuse_late, bool):
+            raise invalid(f"begin wait {name!r}", "refuse_late is neither True nor False")
+        # A server of an earlier release refuses a field that it does not know.
+        refusal = {"refuse_late": True} if refuse_late else {}
+        return {"signals": names, **_timeout(timeout), **refusal}
 
     return Wait(name, "signal", fields)
 

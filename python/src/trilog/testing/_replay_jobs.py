@@ -41,7 +41,8 @@ def replay_jobs(
     and the code outside steps do run. It needs the permission to consume. It cannot notice that
     the meaning of a stored value has changed.
 
-    Raises `ReplayError` unless every job would continue. A dead job may raise an error.
+    Raises `ReplayError` unless every job would continue. A dead job may raise an error. It warns
+    once about each stored step or wait that the handler waives and does not call.
     """
     with own_loop("replay jobs", "replay_jobs_async") as loop:
         return loop.run_until_complete(replay_jobs_async(workflow, handler))
@@ -160,6 +161,8 @@ class _Replayer:
         uncalled = [one for one in entries if is_entry_of_handler(one) and one["name"] not in used]
         if version == 0 and verdict.outcome == "continues":
             self._advise_on_adoption(address, verdict, uncalled)
+        skipped = {*verdict.waived} - {*verdict.called}
+        self._warn_about_waivers(address, [one for one in entries if one["name"] in skipped])
         ended = {one["name"] for one in entries if one["ended_at"] is not None}
         next_calls = [name for name in verdict.called if name not in ended]
         names = [one["name"] for one in uncalled]
@@ -184,6 +187,17 @@ class _Replayer:
         finally:
             run.cancel()
         return replay.verdict
+
+    def _warn_about_waivers(self, address: str, skipped: list[Fields]) -> None:
+        """No replay can tell whether a waived step has decided the rest of its job."""
+        for entry in filter(is_entry_of_handler, skipped):
+            name, noun = entry["name"], "step" if entry["kind"] == "step" else "wait"
+            line = (
+                f"Job {address} has stored {noun} {name!r}, which this handler waives. If its "
+                "outcome has decided what the job does next, keep the old path for the job's "
+                "version instead"
+            )
+            self.warnings.setdefault(f"waived {name}", line)
 
     def _advise_on_adoption(self, address: str, verdict: Verdict, uncalled: list[Fields]) -> None:
         """A job of version 0 is allowed what the same code is refused in every new job."""

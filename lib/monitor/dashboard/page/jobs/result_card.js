@@ -8,7 +8,7 @@ import { useResponse } from "../shared/requests.js";
 import { Attempts, countAttempts, Facts, Identity, KeyAndHeaders, moment } from "./job_card.js";
 import { JobLog } from "./job_log.js";
 import { asFinished, optionalHistory } from "./job_lookup.js";
-import { formatElapsed, textOf } from "./job_text.js";
+import { formatElapsed, printable, textOf } from "./job_text.js";
 import { JobLink, TimelineView } from "./job_timeline.js";
 import { RerunDialog } from "./rerun_forms.js";
 
@@ -117,6 +117,7 @@ function Details({ job, history, text, hasLogs }) {
     history.details !== "missing";
   return html`
     ${hasTimeline && html`<${TimelineView} timeline=${history} job=${asFinished(history.job)} />`}
+    <${DroppedSignals} names=${history?.dropped_signals} />
     <div class="job-details">
       <div>
         ${history !== null && html`<${Input} job=${history.job} />`}
@@ -138,6 +139,15 @@ function Details({ job, history, text, hasLogs }) {
     ${history !== null && (hasLogs || history.lines.length > 0) &&
       html`<${JobLog} history=${history} />`}
   `;
+}
+
+function DroppedSignals({ names = [] }) {
+  if (names.length === 0) return null;
+  const text = [...Map.groupBy(names, (name) => name)]
+    .map(([name, { length }]) => length > 1 ? `${name} (${formatInteger(length)} times)` : name)
+    .join(", ");
+  const title = "Signals that were accepted, but never consumed:";
+  return html`<p class="obstacle small"><strong>${title}</strong>${` ${printable(text)}`}</p>`;
 }
 
 function Input({ job }) {
