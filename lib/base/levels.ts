@@ -289,6 +289,9 @@ export const LATE_SIGNALS_LEVEL = NINTH_LEVEL;
 /** A listed job names the cancelled job whose end it awaits. */
 export const AWAITED_JOBS_LEVEL = NINTH_LEVEL;
 
+/** A server that supports this level tells a caller, on request, how many of its bytes have arrived. */
+export const RECEIPTS_LEVEL = NINTH_LEVEL;
+
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 9;
 

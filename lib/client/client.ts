@@ -651,9 +651,10 @@ export class Client {
     request: Omit<Request, keyof PartitionRequest>,
     deadlineMs: number,
     attempt?: Attempt,
+    latestMs?: number,
   ): Promise<Result> {
-    return this.interceptor?.(route, method, request, deadlineMs, attempt) ??
-      askLeader(this.linked, route, method, request, deadlineMs, attempt);
+    return this.interceptor?.(route, method, request, deadlineMs, attempt, latestMs) ??
+      askLeader(this.linked, route, method, request, deadlineMs, attempt, latestMs);
   }
 
   /**

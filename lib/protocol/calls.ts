@@ -23,6 +23,7 @@ export interface Calls {
     params: Packable,
     options: {
       readonly deadlineMs: number;
+      readonly latestMs?: number | undefined;
       readonly checkLevel?: LevelCheck;
       readonly paramsFor?: (level: number) => Packable;
       readonly mayBeLarge?: true | undefined;
@@ -58,7 +59,8 @@ export function levelCheckFor<Request>(
 
 /**
  * Calls a method once and returns the encoded response. If the server is too old for some fields
- * that the method may omit, the request is sent without them.
+ * that the method may omit, the request is sent without them. The timeout `deadlineMs` is extended
+ * while the call's bytes move, but not beyond the monotonic time `latestMs`.
  */
 export function callEncoded<Request>(
   caller: Calls,
@@ -67,6 +69,7 @@ export function callEncoded<Request>(
   request: Request,
   deadlineMs: number,
   attempt?: Attempt,
+  latestMs?: number,
 ): Promise<Packable> {
   const { name, request: codec, mayBeLarge, olderForm } = method;
   if (olderForm !== undefined) {
@@ -78,13 +81,20 @@ export function callEncoded<Request>(
       levelCheckFor(method, older)(level);
       return codec.encode(older);
     };
-    return caller.call(address, name, params, { deadlineMs, paramsFor, mayBeLarge, attempt });
+    return caller.call(address, name, params, {
+      deadlineMs,
+      latestMs,
+      paramsFor,
+      mayBeLarge,
+      attempt,
+    });
   }
   const check = levelCheckFor(method, request);
   let serverLevel = Infinity;
   const checkLevel = (level: number) => check(serverLevel = level);
   const call = caller.call(address, name, codec.encode(request), {
     deadlineMs,
+    latestMs,
     checkLevel,
     mayBeLarge,
     attempt,
@@ -93,11 +103,15 @@ export function callEncoded<Request>(
   return call.catch((thrown) => {
     const isRefusedHere = isUnsupportedVersion(thrown) && !toTrilogError(thrown).answered;
     if (!isRefusedHere || serverLevel < (method.later?.since ?? FIRST_LEVEL)) throw thrown;
-    return caller.call(address, name, codec.encode(request, serverLevel), { deadlineMs, attempt });
+    return caller.call(address, name, codec.encode(request, serverLevel), {
+      deadlineMs,
+      latestMs,
+      attempt,
+    });
   });
 }
 
-/** Calls a method once. Rejects after `deadlineMs`. */
+/** Calls a method once. Rejects after `deadlineMs` in which its bytes have not moved. */
 export async function callMethod<Request, Reply>(
   caller: Calls,
   address: string,

@@ -43,13 +43,17 @@ export interface PartitionAccess {
    * Returns the route to a partition's leader. Rejects with `no_such_topic` or `no_such_partition`.
    */
   route(topic: string, partition: number): Promise<Route>;
-  /** Sends a request to the broker that the route names, without retrying. */
+  /**
+   * Sends a request to the broker that the route names, without retrying. `deadlineMs` is extended
+   * while its bytes move, but not beyond the monotonic time `latestMs`.
+   */
   askLeader<Request extends PartitionRequest, Result>(
     route: Route,
     method: Method<Request, Result>,
     request: Omit<Request, keyof PartitionRequest>,
     deadlineMs: number,
     attempt?: Attempt,
+    latestMs?: number,
   ): Promise<Result>;
   /**
    * Records a failed attempt. Returns the delay before the next attempt in milliseconds, or null if
@@ -76,7 +80,10 @@ export interface AttemptPolicy {
 
 /** Options that control how a request to a partition is routed and retried. */
 export interface RequestOptions {
+  /** No attempt starts after this timeout, but one whose bytes are moving may finish. */
   readonly deadlineMs: number;
+  /** The monotonic time at which the user's own timeout ends even such an attempt. */
+  readonly latestMs?: number | undefined;
   /** After this signal is aborted, failed attempts are not retried. */
   readonly signal?: AbortSignal | undefined;
   /** If set, the request ends with its first failed attempt. */

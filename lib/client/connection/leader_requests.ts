@@ -32,6 +32,7 @@ export async function retriedRequest<Request extends PartitionRequest, Result>(
 ): Promise<Result> {
   const { deadlineMs, signal, pin, group, onUnknownOutcome, attempts, isSingleAttempt, origin } =
     options;
+  const { latestMs } = options;
   let isLost = false;
   if (group !== undefined) {
     const route = await pinnedRoute(client, topic, partition, pin).catch(
@@ -63,7 +64,7 @@ export async function retriedRequest<Request extends PartitionRequest, Result>(
     requireSameCluster(client, pinned);
     const timeoutMs = attempts?.start() ?? longPollMs(request) + ATTEMPT_TIMEOUT_MS;
     const attemptMs = Math.min(retry.remainingMs, timeoutMs);
-    const response = await client.askLeader(route, method, request, attemptMs, attempt)
+    const response = await client.askLeader(route, method, request, attemptMs, attempt, latestMs)
       .catch((thrown) => {
         const isUpgrading = topic === COORDINATOR_TOPIC &&
           (method.later?.since ?? 0) <= COORDINATOR_LEVEL;
@@ -99,13 +100,22 @@ export async function askLeader<Request extends PartitionRequest, Result>(
   request: Omit<Request, keyof PartitionRequest>,
   deadlineMs: number,
   attempt?: Attempt,
+  latestMs?: number,
 ): Promise<Result> {
   const { pinned } = client;
   const { raftGroupId, epoch } = route;
   const fullRequest = { ...request, raftGroupId, epoch } as unknown as Request;
   const timeoutMs = Math.max(1, Math.ceil(deadlineMs));
   try {
-    const call = callEncoded(client.rpc, route.address, method, fullRequest, timeoutMs, attempt);
+    const call = callEncoded(
+      client.rpc,
+      route.address,
+      method,
+      fullRequest,
+      timeoutMs,
+      attempt,
+      latestMs,
+    );
     const response = await client.link.leaders.watch(route, longPollMs(request), call);
     client.link.routing.succeeded(route);
     client.link.partitionErrors.succeeded(raftGroupId);

@@ -82,7 +82,8 @@ export class Managers {
    * Rejects if the request is refused. After `deadlineMs` it rejects with `unavailable`, or with
    * `outcome_unknown` if an attempt may have taken effect. A refusal after such an attempt is
    * `outcome_unknown` too, unless the method declares it conclusive. `longPollMs` is the timeout of one attempt
-   * at a long-poll request. Long polls are never hedged to a second manager.
+   * at a long-poll request. Long polls are never hedged to a second manager. An attempt whose bytes
+   * are moving may outlast both, but not the monotonic time `latestMs`.
    */
   async request<Request, Result>(
     method: Method<Request, Result>,
@@ -90,6 +91,7 @@ export class Managers {
     deadlineMs: number,
     longPollMs?: number,
     origin?: ReceivedRequest,
+    latestMs?: number,
   ): Promise<Result> {
     const endMs = this.clock.monotonicMs() + deadlineMs;
     const retry = new Retry(this.clock, endMs);
@@ -102,7 +104,15 @@ export class Managers {
       const attemptMs = Math.ceil(
         Math.min(Math.max(1, remainingMs), longPollMs ?? ATTEMPT_TIMEOUT_MS),
       );
-      const outcomes = await this.attempt(method, request, attemptMs, isHedged, retry, attempts);
+      const outcomes = await this.attempt(
+        method,
+        request,
+        attemptMs,
+        isHedged,
+        retry,
+        attempts,
+        latestMs,
+      );
       for (const outcome of outcomes) {
         if ("error" in outcome) retry.recordFailure(outcome.error);
         this.loss.recordOutcome(outcome.address, "error" in outcome ? outcome.error : null);
@@ -154,6 +164,7 @@ export class Managers {
     hedged: boolean,
     retry: Retry,
     attempts: RequestAttempts,
+    latestMs: number | undefined,
   ): Promise<Outcome[]> {
     const aborted = new AbortController();
     const unsent = new Set<string>();
@@ -161,6 +172,7 @@ export class Managers {
       call: (address, name, params, options) =>
         this.caller.call(address, name, params, {
           ...options,
+          latestMs,
           signal: aborted.signal,
           onCancelledUnsent: () => unsent.add(address),
         }),

@@ -89,11 +89,19 @@ function limitedRequests(client: LimitedClient): Requests {
           request,
           Math.min(deadlineMs, timeoutMs + (pollMs ?? 0)),
           pollMs,
+          undefined,
+          clock.monotonicMs() + timeoutMs + (pollMs ?? 0),
         ),
     },
     partitionRequest(topic, partition, method, request, options) {
-      const deadlineMs = Math.min(options.deadlineMs, timeoutMs + longPollMs(request));
-      return client.partitionRequest(topic, partition, method, request, { ...options, deadlineMs });
+      const limitMs = timeoutMs + longPollMs(request);
+      const deadlineMs = Math.min(options.deadlineMs, limitMs);
+      const latestMs = Math.min(options.latestMs ?? Infinity, clock.monotonicMs() + limitMs);
+      return client.partitionRequest(topic, partition, method, request, {
+        ...options,
+        deadlineMs,
+        latestMs,
+      });
     },
     ...lookupsOf(client, lookUp),
   };

@@ -34,7 +34,7 @@ import { obstacleOf } from "../connection/deadline.ts";
 import type { PendingAppend } from "../connection/pending_append.ts";
 import type { EncodedMessage } from "./outgoing.ts";
 import type { Pacing } from "./pacing.ts";
-import type { Delivered, DeliveryCallback, ProducerOptions } from "./producer_options.ts";
+import type { Delivered, DeliveryCallback, ProducerSettings } from "./producer_options.ts";
 import { produceMethod, type ProduceResponse } from "../../protocol/mod.ts";
 import { type Route, ROUTE_RETRY_DELAY_MS } from "../connection/routing.ts";
 
@@ -187,7 +187,7 @@ export class PartitionAccumulator {
     private readonly client: PartitionAccess,
     private readonly topic: string,
     private readonly partition: number,
-    private readonly settings: Required<ProducerOptions>,
+    private readonly settings: ProducerSettings,
     private readonly events: AccumulatorEvents,
     private readonly pacing: Pacing,
   ) {
@@ -478,7 +478,15 @@ export class PartitionAccumulator {
         remainingMs,
         batch.isLarge ? LARGE_ATTEMPT_TIMEOUT_MS : this.times.timeoutMs,
       );
-      return await this.client.askLeader(route, produceMethod, request, attemptMs);
+      const latestMs = this.settings.isDeliveryStrict ? nowMs + remainingMs : undefined;
+      return await this.client.askLeader(
+        route,
+        produceMethod,
+        request,
+        attemptMs,
+        undefined,
+        latestMs,
+      );
     } catch (thrown) {
       const error = toTrilogError(thrown);
       const delayMs = this.client.noteFailure(route, error);

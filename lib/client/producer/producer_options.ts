@@ -35,7 +35,7 @@ export interface ProducerOptions {
   readonly acks?: Acks;
   /**
    * How long a message may remain unacknowledged before it fails, in milliseconds. Defaults to two
-   * minutes.
+   * minutes, which a request whose bytes are still moving may exceed.
    */
   readonly deliveryMs?: number;
   /**
@@ -59,8 +59,13 @@ export interface Delivered {
  */
 export type DeliveryCallback = (error: TrilogError | null, delivered: Delivered | null) => void;
 
+export interface ProducerSettings extends Required<ProducerOptions> {
+  /** Whether the user has set `deliveryMs`, which then ends even an attempt whose bytes are moving. */
+  readonly isDeliveryStrict?: boolean;
+}
+
 /** Validates the options and applies defaults. Throws `invalid_argument` for an invalid option. */
-export function producerSettings(options: ProducerOptions): Required<ProducerOptions> {
+export function producerSettings(options: ProducerOptions): ProducerSettings {
   const batchBytes = numberOption("batchBytes", options.batchBytes ?? 64 * 1024, 1);
   return {
     lingerMs: durationOption("lingerMs", options.lingerMs ?? 5, 0),
@@ -68,6 +73,7 @@ export function producerSettings(options: ProducerOptions): Required<ProducerOpt
     compression: choiceOption("compression", options.compression ?? "none", compressions),
     acks: choiceOption("acks", options.acks ?? "quorum", ["quorum", "leader"]),
     deliveryMs: numberOption("deliveryMs", options.deliveryMs ?? 120_000, 1),
+    isDeliveryStrict: options.deliveryMs !== undefined,
     bufferBytes: numberOption("bufferBytes", options.bufferBytes ?? 32 * 1024 * 1024, 1),
   };
 }

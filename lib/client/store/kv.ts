@@ -200,7 +200,8 @@ export class StoreRequests implements KeyValueStore {
     requireKnownOptions(options, optionNames, INTERNAL_OPTIONS);
     const defaultMs = Math.min(DEFAULT_TIMEOUT_MS, this.environment.timeoutMs ?? Infinity);
     const timeoutMs = durationOption("timeoutMs", options.timeoutMs ?? defaultMs, 1);
-    return { action, endMs: this.environment.clock.monotonicMs() + timeoutMs };
+    const isStrict = (options.timeoutMs ?? this.environment.timeoutMs) !== undefined;
+    return { action, endMs: this.environment.clock.monotonicMs() + timeoutMs, isStrict };
   }
 }
 

@@ -9,7 +9,7 @@ import { errorReason } from "../../base/async/failures.ts";
 import { CONDITIONAL_WRITES_LEVEL, HOW_TO_RAISE_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
-import { Retry } from "../../base/async/retry.ts";
+import { MAX_OVERDUE_MS, Retry, withTimeout } from "../../base/async/retry.ts";
 import { formatSize } from "../../base/text/units.ts";
 import { sentence, type Text } from "../../base/text/sentence.ts";
 import {
@@ -59,8 +59,11 @@ export interface StoreOperation {
   readonly action: () => string;
   /** The monotonic time after which no attempt starts. */
   readonly endMs: number;
+  /** Whether the user has set the timeout, which then ends even an attempt whose bytes are moving. */
+  readonly isStrict?: boolean;
 }
 
+type Attempt = (timeoutMs: number) => Promise<Packable>;
 type ResponseOfKind<Kind> = Extract<StoreResponse, { readonly kind: Kind }>;
 
 /** A server that has not answered after this long is assumed to hang. */
@@ -85,12 +88,13 @@ export class StoreCalls {
 
   /** Retries a request that changes nothing. */
   async read(
-    { action, endMs }: StoreOperation,
-    attempt: (timeoutMs: number) => Promise<Packable>,
+    operation: StoreOperation,
+    attempt: Attempt,
   ): Promise<StoreResponse> {
-    const result = await attempts(new Retry(this.environment.clock, endMs), attempt);
+    const retry = new Retry(this.environment.clock, operation.endMs);
+    const result = await attempts(retry, this.limited(operation, attempt));
     if (result.kind === "answered") return decodeResponse(result.response);
-    throw failure(action(), result.error!);
+    throw failure(operation.action(), result.error!);
   }
 
   /** Runs the command that `build` returns for a request id. */
@@ -104,7 +108,8 @@ export class StoreCalls {
       const requestId = givenId ?? this.idFor(requests ?? await this.requestCount(operation));
       const bytes = storeCommands.pack(build(requestId));
       const retry = new Retry(clock, operation.endMs);
-      const result = await attempts(retry, (timeoutMs) => backend.command(bytes, timeoutMs));
+      const attempt = this.limited(operation, (timeoutMs) => backend.command(bytes, timeoutMs));
+      const result = await attempts(retry, attempt);
       if (result.kind !== "answered") {
         if (!retry.mayHaveHappened) throw failure(operation.action(), result.error!);
         throw unknownOutcome(operation, errorReason(result.error!), result.error);
@@ -121,6 +126,16 @@ export class StoreCalls {
 
   async newRequestId(operation: StoreOperation): Promise<string> {
     return this.idFor(await this.requestCount(operation));
+  }
+
+  /** Operations share calls, so the user's timeout ends only the wait. A call's own error comes first. */
+  private limited({ isStrict, endMs }: StoreOperation, attempt: Attempt): Attempt {
+    if (!isStrict) return attempt;
+    const { clock } = this.environment;
+    return (timeoutMs) => {
+      const waitMs = Math.max(timeoutMs, endMs - clock.monotonicMs()) + MAX_OVERDUE_MS;
+      return withTimeout(clock, waitMs, attempt(timeoutMs), stillInTransit);
+    };
   }
 
   private async requestCount(operation: StoreOperation): Promise<number> {
@@ -140,7 +155,11 @@ const FORGOTTEN = new TrilogError(
 );
 const TOO_MANY_WRITES = new TrilogError("overloaded", "Cannot write: the store is overloaded");
 
-function attempts(retry: Retry, attempt: (timeoutMs: number) => Promise<Packable>) {
+function stillInTransit(): TrilogError {
+  return new TrilogError("deadline_exceeded", "Cannot call the store: no answer in time");
+}
+
+function attempts(retry: Retry, attempt: Attempt) {
   let delayMs = FIRST_DELAY_MS / 2;
   return retry.run(
     (remainingMs) => attempt(Math.max(1, Math.min(Math.ceil(remainingMs), ATTEMPT_MS))),

@@ -6,7 +6,10 @@ import type { ValueOptions } from "../values/value_options.ts";
 
 /** Options of every request to the store. */
 export interface KvRequestOptions {
-  /** How long the request may take, including all retries. Defaults to 10 seconds. */
+  /**
+   * How long the request may take, including all retries. Defaults to 10 seconds, which a request
+   * whose bytes are still moving may exceed.
+   */
   readonly timeoutMs?: number | undefined;
 }
 

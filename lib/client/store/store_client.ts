@@ -73,6 +73,8 @@ const RESPONSE_MS = 1_000;
 
 /** A transport to the nodes of `trilog kv`. */
 export class NodeBackend extends RemoteBackend {
+  protected override readonly extendsTimeouts = true;
+
   watch(prefix: Uint8Array, after: number, waitMs: number): Promise<Packable> {
     const holdMs = Math.min(waitMs, MAX_WAIT_MS);
     const params = [prefix, after, holdMs];

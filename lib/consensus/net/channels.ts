@@ -9,6 +9,8 @@
  *     [4, error]                           the last frame before a side closes the connection
  *     [5, reading, disk, fitness]          a ping from the peer that dialled
  *     [6, reading, isOneWay]               its pong; the flag is absent unless the reverse dial fails
+ *     [7]                                  asks for receipts, from feature level 9 on
+ *     [7, position]                        a receipt, with the number of bytes read from the caller
  *
  * A failed response has the error's subcode as its result, or else the list of its phrases. Releases
  * up to 0.9.0 refuse a longer error or frame, and accept a subcode only as a bare string. If an error
@@ -30,6 +32,7 @@ export const Channel = {
   farewell: 4,
   ping: 5,
   pong: 6,
+  receipt: 7,
 } as const;
 
 /**
@@ -56,6 +59,10 @@ export function checkFrame(frame: readonly Packable[], fields: number): readonly
 
 /** The id of a response that has the phrases of the next one. Every release ignores an unknown id. */
 export const PHRASES_ID = 0;
+
+/** The id and the method of a marker (see `transfer_watch.ts`). No server may have this method. */
+export const MARKER_ID = Number.MAX_SAFE_INTEGER;
+export const MARKER_METHOD = "marker";
 
 /** Returns a decoded payload as a frame. Throws `malformed` if it is not an array. */
 export function asFrame(value: Packable): readonly Packable[] {

@@ -66,6 +66,8 @@ export interface FrameSink {
    * If the method returns a promise, reading waits for it.
    */
   beforeReading?(frameBytes: number): void | Promise<void>;
+  /** Called after the frames of each read. `isPartial` says that it ended in the middle of one. */
+  afterRead?(isPartial: boolean): void;
   /** Returns the last frame to send when this side closes the connection, or null to send none. */
   closeFrame(reason: TrilogError): Packable | null;
   /** Called once when the connection ends for any reason. */
@@ -107,6 +109,8 @@ export class Connection {
    * the other side.
    */
   flushedPosition = 0;
+  /** The number of bytes that have been read from the socket. */
+  readPosition = 0;
   /** The size of the current read chunk. Delivered frames may keep earlier chunks alive. */
   chunkBytes = MIN_CHUNK_BYTES;
   private readonly encoder = new FrameEncoder(limits.handshakeFrameBytes);
@@ -122,10 +126,6 @@ export class Connection {
   private writingBytes = 0;
   /** The frames that are being written. */
   private outgoing: OutgoingBytes | null = null;
-  /** The stream position after the last large frame that was sent. */
-  private largeFrameEnd = 0;
-  /** The number of bytes of large frames that have been written or read so far. */
-  largeFrameProgress = 0;
   private readonly socketEnded = deferred<void>();
   /** Resolves when the socket itself is closed, after the last bytes. */
   readonly ended = this.socketEnded.promise;
@@ -183,7 +183,6 @@ export class Connection {
     const bytes = this.encoder.append(frame, availableBytes, maxFrameBytes, mayBorrow);
     if (bytes === 0) return false;
     this.sentPosition += bytes;
-    if (bytes > limits.clientFrameBytes) this.largeFrameEnd = this.sentPosition;
     this.options.counters.framesOut += 1;
     this.options.onBuffersGrown?.(bytes);
     this.scheduleFlush();
@@ -193,12 +192,6 @@ export class Connection {
   /** Like {@link send} with the default limits, for a frame whose binary values never change. */
   sendImmutable(frame: Packable): boolean {
     return this.send(frame, undefined, undefined, true);
-  }
-
-  /** Whether a large frame is being written or read. */
-  get hasLargeFrame(): boolean {
-    return this.sentPosition - this.queuedBytes < this.largeFrameEnd ||
-      this.decoder.pendingFrameBytes > limits.clientFrameBytes;
   }
 
   /** The size of the frame that was last passed to {@link send}, whether it was queued or not. */
@@ -256,6 +249,7 @@ export class Connection {
         // After closing, reads continue only so that a TCP reset does not discard the close frame.
         if (this.closeReason !== null) continue;
         counters.bytesIn += count;
+        this.readPosition += count;
         if (this.recognised) this.decoder.push(chunk.subarray(usedBytes, usedBytes + count));
         else if (!this.recognise(chunk.subarray(0, usedBytes + count))) {
           usedBytes += count;
@@ -264,7 +258,7 @@ export class Connection {
         const handling = this.dispatchFrames();
         if (handling !== undefined) await handling;
         const { pendingFrameBytes } = this.decoder;
-        if (pendingFrameBytes > limits.clientFrameBytes) this.largeFrameProgress += count;
+        this.sink.afterRead?.(pendingFrameBytes > 0);
         if (pendingFrameBytes > UNTHROTTLED_BYTES) {
           const waiting = this.sink.beforeReading?.(pendingFrameBytes);
           if (waiting !== undefined) await waiting;
@@ -376,9 +370,6 @@ export class Connection {
   private readonly onWritten = (count: number): void => {
     this.outgoing!.advance(count);
     this.options.counters.bytesOut += count;
-    if (this.sentPosition - this.queuedBytes < this.largeFrameEnd) {
-      this.largeFrameProgress += count;
-    }
     this.writingBytes -= count;
     if (this.waiters.size > 0) this.wakeWaiters();
     this.flush();

@@ -43,13 +43,6 @@ const LATENCY_SAMPLE = { longestMs: 250, weight: 0.1 };
 
 export type ConnectionVerdict = "usable" | "stale" | "unresponsive";
 
-/** What a connection knows about the frames that are still in transit. */
-export interface Transfer {
-  readonly hasLargeFrame: boolean;
-  /** The number of bytes of large frames that have been written or read so far. */
-  readonly largeFrameProgress: number;
-}
-
 /** A request whose response is awaited. {@link FailureDetector.expect} creates it. */
 export interface ExpectedResponse {
   readonly address: string;
@@ -77,8 +70,6 @@ interface ConnectionEvidence {
   heardAtMs: number;
   excusedMs: number;
   timeouts: Timeouts | null;
-  /** `largeFrameProgress` when it was last recorded. */
-  progressBytes: number;
 }
 
 export class FailureDetector {
@@ -94,7 +85,7 @@ export class FailureDetector {
 
   recordDial(address: string, nowMs: number): void {
     const evidence = this.connections.get(address) ??
-      { dialledAtMs: nowMs, heardAtMs: -Infinity, excusedMs: 0, timeouts: null, progressBytes: 0 };
+      { dialledAtMs: nowMs, heardAtMs: -Infinity, excusedMs: 0, timeouts: null };
     evidence.dialledAtMs = nowMs;
     this.connections.set(address, evidence);
   }
@@ -106,23 +97,11 @@ export class FailureDetector {
     evidence.timeouts = null;
   }
 
+  /** A part of a frame counts too. */
   recordFrame(address: string, nowMs: number): void {
     const evidence = this.evidenceOf(address);
     evidence.heardAtMs = nowMs;
     evidence.timeouts = null;
-  }
-
-  /**
-   * Call it when a deadline has come. Returns the time by which the connection's deadlines are
-   * extended, which is 0 unless a large frame is in transit and has moved since the previous call.
-   * On a slow network, its call and those behind it would otherwise time out in every attempt.
-   */
-  recordProgress(address: string, transfer: Transfer | null): number {
-    const evidence = this.evidenceOf(address);
-    const bytes = transfer?.largeFrameProgress ?? 0;
-    const hasMoved = bytes > 0 && bytes !== evidence.progressBytes;
-    evidence.progressBytes = bytes;
-    return hasMoved && transfer?.hasLargeFrame ? UNRESPONSIVE_MS : 0;
   }
 
   recordTimeout(address: string, calledAtMs: number, nowMs: number): void {
@@ -143,7 +122,6 @@ export class FailureDetector {
   /** Judges an open connection. `hasCalls` says whether any call on it is pending. */
   verdictOn(
     address: string,
-    transfer: Transfer,
     hasCalls: boolean,
     nowMs: number,
   ): ConnectionVerdict {
@@ -153,7 +131,7 @@ export class FailureDetector {
     const isIdle = !hasCalls && nowMs - quietSinceMs >= IDLE_MS;
     const isStuck = timeouts !== null &&
       nowMs - Math.max(quietSinceMs, timeouts.sinceMs) >= Math.max(STALE_MS, excusedMs);
-    return (isIdle || isStuck) && !transfer.hasLargeFrame ? "stale" : "usable";
+    return isIdle || isStuck ? "stale" : "usable";
   }
 
   /** Fixes the time at which the response to a request that is sent now will be overdue. */

@@ -86,6 +86,8 @@ export abstract class Link<Options extends LinkOptions = LinkOptions> {
   protected abstract failed(error: TrilogError, refusalSource: RefusalSource): void;
   /** Handles a received frame. Throwing closes the connection. */
   protected abstract onFrame(frame: readonly Packable[]): void;
+  /** Called after a read that has ended in the middle of a frame. */
+  protected onPartialFrame(): void {}
   /** Called when the connection has ended, except through {@link disconnect}. */
   protected abstract onDisconnected(reason: TrilogError, connection: Connection): void;
 
@@ -199,6 +201,9 @@ export abstract class Link<Options extends LinkOptions = LinkOptions> {
     const allowsLarge = levelOf(identity) >= LARGE_BATCHES_LEVEL;
     connection.admit(allowsLarge ? limits.largeFrameBytes : limits.peerFrameBytes, bytesOut, {
       frame: (payload) => this.onFrame(asFrame(unpack(payload))),
+      afterRead: (isPartial) => {
+        if (isPartial && this.connection === connection) this.onPartialFrame();
+      },
       closeFrame,
       connectionClosedError: (reason) => {
         if (this.connection !== connection) return;

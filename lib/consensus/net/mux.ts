@@ -38,6 +38,7 @@ import {
   type OtherProtocol,
 } from "./other_protocols.ts";
 import type { TcpPeers } from "./peers.ts";
+import { Receipts } from "./receipts.ts";
 import { type RpcServer, RpcSession } from "./rpc.ts";
 import type { Listener, Socket, Sockets } from "./socket.ts";
 import { isReset, tcpSockets } from "./tcp.ts";
@@ -499,6 +500,8 @@ class Router implements FrameSink, Client {
   private readonly closing = new AbortController();
   /** The timer that closes the connection if the other side stops sending pings. */
   private pingTimer: Timer | null = null;
+  /** It is null until the other side asks for receipts. */
+  private receipts: Receipts | null = null;
 
   constructor(
     private readonly mux: Mux,
@@ -514,6 +517,10 @@ class Router implements FrameSink, Client {
     this.maxValues = isClient ? limits.clientFrameValues : limits.peerFrameValues;
     this.maxRequestBytes = isClient ? limits.clientFrameBytes : limits.peerFrameBytes;
     this.throttle = isClient ? mux.throttle : null;
+  }
+
+  afterRead(): void {
+    if (!this.isCutOff) this.receipts?.sendIfDue();
   }
 
   beforeReading(frameBytes: number): void | Promise<void> {
@@ -587,6 +594,10 @@ class Router implements FrameSink, Client {
         break;
       case Channel.ping:
         this.ping(frame);
+        break;
+      case Channel.receipt:
+        checkFrame(frame, 1);
+        this.receipts ??= new Receipts(this.connection, this.mux.options.clock);
         break;
       case Channel.farewell:
         break;

@@ -100,6 +100,8 @@ const ROUND_TRIP_MS = 100;
  */
 export class RemoteBackend implements Backend {
   requests: number | null = null;
+  /** Whether a call whose bytes are moving may outlast its timeout. The owner then enforces the user's. */
+  protected readonly extendsTimeouts: boolean = false;
   private currentNodeIndex = 0;
   /** The leader's address from the last redirect, or null if there is none. */
   private leader: string | null = null;
@@ -214,9 +216,10 @@ export class RemoteBackend implements Backend {
     const nodeIndex = this.currentNodeIndex;
     const address = this.leader ?? this.addresses[nodeIndex];
     const deadlineMs = remoteTimeoutMs + ROUND_TRIP_MS;
+    const latestMs = this.extendsTimeouts ? undefined : this.clock.monotonicMs() + deadlineMs;
     try {
       const response = read(
-        await this.caller.call(address, method, params, { deadlineMs, attempt }),
+        await this.caller.call(address, method, params, { deadlineMs, latestMs, attempt }),
       );
       this.failures.clear();
       return response;

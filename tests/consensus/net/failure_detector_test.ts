@@ -6,8 +6,6 @@ import { FailureDetector } from "../../../lib/consensus/net/failure_detector.ts"
 
 const SERVER = "b1:1";
 const OTHER = "b2:1";
-const AT_REST = { hasLargeFrame: false, largeFrameProgress: 0 };
-const inTransit = (bytes: number) => ({ hasLargeFrame: true, largeFrameProgress: bytes });
 
 /** Returns a detector whose handshake with `SERVER` ended at time 0. */
 function connected(handshakeMs = 0): FailureDetector {
@@ -19,7 +17,7 @@ function connected(handshakeMs = 0): FailureDetector {
 
 /** Returns the verdicts on a connection with pending calls, at each of the times. */
 function verdictsAt(detector: FailureDetector, ...times: number[]): string[] {
-  return times.map((nowMs) => detector.verdictOn(SERVER, AT_REST, true, nowMs));
+  return times.map((nowMs) => detector.verdictOn(SERVER, true, nowMs));
 }
 
 /** Records the timeout of a call, and returns the verdict at that moment. */
@@ -98,7 +96,7 @@ Deno.test("a slow handshake also delays staleness", () => {
 Deno.test("a connection without calls is stale a minute after its last frame", () => {
   const detector = connected();
   detector.recordFrame(SERVER, 500);
-  const verdicts = [60_499, 60_500].map((now) => detector.verdictOn(SERVER, AT_REST, false, now));
+  const verdicts = [60_499, 60_500].map((now) => detector.verdictOn(SERVER, false, now));
   assertEquals(verdicts, ["usable", "stale"]);
 });
 
@@ -106,21 +104,12 @@ Deno.test("the idle time of a new connection counts from its dial", () => {
   const detector = connected();
   detector.recordDial(SERVER, 500);
   detector.recordHandshake(SERVER, 510);
-  const verdicts = [60_499, 60_500].map((now) => detector.verdictOn(SERVER, AT_REST, false, now));
+  const verdicts = [60_499, 60_500].map((now) => detector.verdictOn(SERVER, false, now));
   assertEquals(verdicts, ["usable", "stale"]);
 });
 
 Deno.test("a connection on which a long poll waits stays usable however long it is silent", () => {
   assertEquals(verdictsAt(connected(), 3_600_000), ["usable"]);
-});
-
-Deno.test("a connection is not stale while a large frame is in transit", () => {
-  const detector = connected();
-  timeOut(detector, 0, 50);
-  const verdicts = [AT_REST, inTransit(1)].map((one) =>
-    detector.verdictOn(SERVER, one, true, 2_000)
-  );
-  assertEquals(verdicts, ["stale", "usable"]);
 });
 
 for (const [event, record] of [["frame", "recordFrame"], ["handshake", "recordHandshake"]]) {
@@ -137,19 +126,6 @@ Deno.test("the timeouts at one server do not count against another", () => {
   detector.recordDial(OTHER, 0);
   detector.recordTimeout(OTHER, 0, 5_000);
   assertEquals(verdictsAt(detector, 5_000), ["usable"]);
-});
-
-Deno.test("deadlines are extended by a second each time that a large frame has moved", () => {
-  const detector = connected();
-  const extensions = [0, 10, 20, 20].map((bytes) =>
-    detector.recordProgress(SERVER, inTransit(bytes))
-  );
-  assertEquals(extensions, [0, 1_000, 1_000, 0]);
-});
-
-Deno.test("deadlines are not extended once the large frame or its connection has ended", () => {
-  const ended = { hasLargeFrame: false, largeFrameProgress: 10 };
-  assertEquals([ended, null].map((one) => connected().recordProgress(SERVER, one)), [0, 0]);
 });
 
 Deno.test("a server is suspected 150 ms after the time for which a request asked it to wait", () => {

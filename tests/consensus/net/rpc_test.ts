@@ -336,8 +336,8 @@ test("a call that is still queued when its client closes reports that it may sti
   client.close();
   assertEquals(await running, "connection_closed (unknown)");
   await until(
-    () => node.counters.framesIn === 5,
-    "the server got hello, proof, two calls and farewell",
+    () => node.counters.framesIn === 6,
+    "the server got hello, proof, the request for receipts, two calls and farewell",
   );
 });
 
