@@ -13,7 +13,7 @@ import pytest
 from processes import PATIENCE, eventually, run_trilog
 
 import trilog
-from trilog import _async_transport, _clock, _departures, _http, _requests, _transport, _witnesses
+from trilog import _clock, _departures, _http, _requests, _witnesses
 from trilog._event_reader import EventReader
 from trilog._requests import Attempts, Request
 from trilog._silence import DOUBT_SECONDS, RETURN_SECONDS, Silence, protecting_level
@@ -28,11 +28,11 @@ POLL = Request("GET", "/groups/g/job", {"wait_seconds": 20}, FOREVER, timeout=0)
 def checks(monkeypatch):
     """Shortens the pauses, and records each decision whether to leave."""
     monkeypatch.setattr(_requests, "RESPONSE_TIMEOUT", FOREVER)
-    for module in (_transport, _async_transport):
-        monkeypatch.setattr(module, "CONNECT_TIMEOUT", FOREVER)
+    monkeypatch.setattr(_requests, "CONNECT_TIMEOUT", FOREVER)
     for name in ("STALL_SECONDS", "CHECK_SECONDS"):
         monkeypatch.setattr(_http, name, 0.02)
-    monkeypatch.setattr(_http.Limits.__new__, "__defaults__", (None, 0.02, None))
+    defaults = {**_http.Limits._field_defaults, "check_seconds": 0.02}
+    monkeypatch.setattr(_http.Limits.__new__, "__defaults__", tuple(defaults.values()))
     monkeypatch.setattr(_witnesses, "_CHECK_SECONDS", 0.02)
     monkeypatch.setattr(_witnesses, "_FIRST_GREETING_SECONDS", 0.1)
     monkeypatch.setattr(_departures, "_DOUBTFUL_RESPONSE_SECONDS", 0.05)
@@ -154,8 +154,8 @@ def test_the_witnesses_end_with_their_client(mock_cluster, monkeypatch):
 
 FORKING_SCRIPT = """
 import os, sys, trilog
-from trilog import _requests, _transport, _witnesses
-_witnesses._LINGER_SECONDS = _requests.RESPONSE_TIMEOUT = _transport.CONNECT_TIMEOUT = 9999
+from trilog import _requests, _witnesses
+_witnesses._LINGER_SECONDS = _requests.RESPONSE_TIMEOUT = _requests.CONNECT_TIMEOUT = 9999
 transport = trilog.Client(sys.argv[2:], tls_ca=sys.argv[1])._transport
 request = _requests.Request("GET", "/topics", None, 9999, 9999)
 transport.send(request)
@@ -203,14 +203,14 @@ def test_a_script_that_waits_for_all_greenlets_exits(mock_cluster):
 def test_a_retry_goes_to_the_most_promising_server_once(reports):
     servers = trilog.Client([f"alias{number}:9001" for number in range(3)])._transport._servers
     attempts, silence = Attempts(servers, READ), servers.witnesses.silence
-    attempts.next_request()
+    attempts.begin()
     silence.record_name(silence.urls[0], "s0")
     for poll, (number, names) in enumerate(reports.items()):
         silence.record_name(silence.urls[number], f"s{number}")
         silence.record_report(poll, names, f"s{number}")
     for host in ("alias2", "alias1"):
         attempts.after_failure("timed out")
-        assert attempts.next_request().endpoint.host == host
+        assert attempts.begin()[0].endpoint.host == host
 
 
 def test_the_doubt_behind_a_load_balancer_ends(monkeypatch):
@@ -254,15 +254,14 @@ def test_misses_in_a_row_are_cheap_and_a_slow_server_gets_its_time(monkeypatch):
     servers.witnesses.silence.record_report(0, ["s0"])
     attempts, waits = Attempts(servers, dataclasses.replace(POLL, timeout=FOREVER)), []
     for _ in range(7):
-        attempts.next_request()
-        waits.append(attempts.overdue)
+        waits.append(attempts.begin()[1].overdue)
         assert not attempts.should_leave(True)
-        now += attempts.overdue + 0.001
+        now += waits[-1] + 0.001
         assert attempts.should_leave(True)
         assert attempts.after_error(_http.SilentServerError()).seconds == 0
     assert waits == pytest.approx([1.05, 0.05, 0.06, 0.08, 0.12, 0.2, 0.41], abs=0.01)
-    (later := Attempts(servers, READ)).next_request()
-    assert later.overdue > waits[-1]
+    later = Attempts(servers, READ)
+    assert later.begin()[1].overdue > waits[-1]
     for _ in range(6):
         later.after_response(200, b'{"status": "success"}', None, "s1")
     assert servers.witnesses.silence.patience < 0.05

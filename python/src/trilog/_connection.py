@@ -47,6 +47,8 @@ class Connection:
     #: Whether an attempt may outlast the timeout. A loop that never gives up needs that, or it
     #: would make no progress with a slow server.
     is_patient: bool = False
+    #: Whether the application has chosen `timeout`, which then also ends a moving attempt.
+    has_own_timeout: bool = False
 
 
 def connection_of(bootstrap: str | Sequence[str] | None, options: ClientOptions) -> Connection:
@@ -67,7 +69,8 @@ def connection_of(bootstrap: str | Sequence[str] | None, options: ClientOptions)
     unnamed = (re.sub(r"^[\w.-]+=", "", address.strip()) for address in addresses)
     urls = tuple(_url_of(address, tls_ca is not None) for address in unnamed)
     headers = {"content-type": "application/json", **_login(options)}
-    return Connection(urls, headers, tls_ca, timeout, _is_traced(options))
+    is_traced, is_own = _is_traced(options), "timeout" in options
+    return Connection(urls, headers, tls_ca, timeout, is_traced, has_own_timeout=is_own)
 
 
 def _is_traced(options: ClientOptions) -> bool:

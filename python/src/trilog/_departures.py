@@ -27,6 +27,10 @@ class Departures:
         self._began = self._sent_after = _clock.monotonic()
         self.patience = max(self.patience, self.silence.patience)
 
+    def record_movement(self) -> None:
+        """A doubtful attempt is not overdue while its own bytes are moving."""
+        self._sent_after = _clock.monotonic()
+
     def record_response(self, usual_seconds: float) -> None:
         """One slow response, such as that during an election, raises the patience only by half."""
         seconds = max(0, _clock.monotonic() - self._began - usual_seconds)

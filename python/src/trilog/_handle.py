@@ -105,7 +105,9 @@ class _Wait:
         fields = {**self._reference, **condition}
         since = self._began if condition.get("wait_seconds") else None
         path = self._queue.group_path("job")
-        request = Request("GET", path, fields, limit, timeout, waiting_since=since)
+        request = Request(
+            "GET", path, fields, limit, timeout, waiting_since=since, extends_until=self._deadline
+        )
         if since is not None and self._last is None:
             # The job may have ended already, so the first read must not queue behind other waits.
             request = dataclasses.replace(request, short_poll_timeout=self._timeout)

@@ -16,4 +16,5 @@ def redirected(connection: Connection) -> Connection:
         timeout=connection.timeout,
         is_traced=connection.is_traced,
         is_patient=connection.is_patient,
+        has_own_timeout=connection.has_own_timeout,
     )

@@ -23,12 +23,18 @@ class Leases:
     identity: Identity = field(default_factory=Identity)
     #: The jobs from their arrival until the cluster has confirmed their outcomes.
     names: set[str] = field(default_factory=set)
+    #: A job of a response that is still arriving.
+    arriving: str | None = None
     #: The length of a lease. The first response replaces this cautious value.
     seconds: float = 1.0
     #: The cluster that has granted the leases, or None until it has responded.
     cluster: str | None = None
     #: The jobs that a lost cluster had leased. A restored one may use the same names for others.
     lost_names: set[str] = field(default_factory=set)
+
+    @property
+    def renewable(self) -> set[str]:
+        return self.names | {self.arriving} if self.arriving else self.names
 
 
 def size_of(item: Fields) -> int:

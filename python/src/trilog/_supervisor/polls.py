@@ -12,6 +12,7 @@ from .._compat import level_8_refusal
 from .._errors import TrilogError
 from .._options import Fields
 from .._requests import RESPONSE_TIMEOUT, Request, is_outage
+from .arrival import ArrivalReader
 from .identity import REFUSALS
 from .leases import Leases
 from .preparation import prepare
@@ -39,6 +40,7 @@ class Polls:
         demand: Callable[[], Fields | None],
         on_response: Callable[[Fields, int], None],
         on_restored: Callable[[str], None],
+        on_arrival: Callable[[], None],
     ) -> None:
         """`on_response` also gets the number of the jobs that were taken to start at once."""
         self._leases = leases
@@ -47,6 +49,7 @@ class Polls:
         self._demand = demand
         self._on_response = on_response
         self._on_restored = on_restored
+        self._on_arrival = on_arrival
         #: The cluster of the last jobs. A poll must learn of its loss, to create the queue again.
         self._cluster: str | None = None
         self._failed_polls = 0
@@ -115,7 +118,7 @@ class Polls:
                 self._leases.warn(f"The worker of {label} waits for the cluster. {error}")
             return
         finally:
-            self._is_polling = False
+            self._is_polling, self._leases.arriving = False, None
             if self._is_stopping:
                 self._last_poll_ended.set()
         self._failed_polls = 0
@@ -164,6 +167,7 @@ class Polls:
 
         def after_failure() -> Fields:
             nonlocal fields
+            self._leases.arriving = None
             self._identity.record_forgotten_jobs()
             fields = self._identity.next_request(demand, self._leases.names)
             return fields
@@ -180,6 +184,7 @@ class Polls:
             next_fields=after_failure,
             cluster=self._cluster,
             headers=_CAPABILITIES,
+            new_reader=lambda: ArrivalReader(self._record_arrival),
         )
         try:
             response = await self._leases.transport.send(request)
@@ -196,6 +201,11 @@ class Polls:
             raise
         self._identity.record_success(fields)
         return response
+
+    def _record_arrival(self, name: str) -> None:
+        if self._is_polling and name not in self._leases.lost_names:
+            self._leases.arriving = name
+            self._on_arrival()
 
     def _poll_seconds(self, demand: Fields) -> int:
         if demand["immediate"] == 0 or not self._identity.is_offered:

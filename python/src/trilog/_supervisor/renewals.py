@@ -33,7 +33,7 @@ class Renewals:
 
     def schedule(self) -> None:
         """Must be called when jobs have arrived, because a queue without leases sets no timer."""
-        if self._leases.names:
+        if self._leases.names or self._leases.arriving:
             self._wakeup.set_within(self._leases.seconds / 4)
 
     def set_progress(self, name: str, value: object) -> None:
@@ -52,7 +52,7 @@ class Renewals:
                 {"job": name, "progress": self._progress[name]}
                 if name in self._progress
                 else {"job": name}
-                for name in self._leases.names
+                for name in self._leases.renewable
             ]
             cluster = self._leases.cluster
             try:
@@ -84,7 +84,8 @@ class Renewals:
         if self._deadlines is not None:
             renewed = (result["job"] for result in results if result["status"] == "success")
             self._deadlines.confirm(renewed, sent_at)
-        if fenced := {result["job"] for result in results if result.get("code") == "fenced"}:
+        refused = {result["job"] for result in results if result.get("code") == "fenced"}
+        if fenced := refused - {leases.arriving}:
             leases.names -= fenced
             self._on_lost(fenced)
 

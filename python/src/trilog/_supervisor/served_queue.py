@@ -30,8 +30,9 @@ class ServedQueue:
         self._changed = Wakeup()
         self.ledger = Ledger(leases, options.prefetch, turns, self.wake, options.abort_when_cut_off)
         name = options.name or default_name()
+        ledger, on_arrival = self.ledger, self.ledger.renewals.schedule
         self._polls = Polls(
-            leases, name, self.ledger.demand, self.ledger.receive, self.ledger.leave_cluster
+            leases, name, ledger.demand, ledger.receive, ledger.leave_cluster, on_arrival
         )
         self.is_ready = False
         self.polling = spawn(self._poll(leases, on_ready))
