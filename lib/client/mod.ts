@@ -254,6 +254,7 @@ export type {
   SendAtEndOptions,
   SendOptions,
   SignalOptions,
+  StepArgument,
   StepContext,
   StepOptions,
   Stored,

@@ -116,7 +116,7 @@ function memberBlocks(owner: string, def: Definition, exports: Exports): string[
   const [constructors, properties, methods] = [def.constructors, def.properties, def.methods]
     .map((members = []) => members.filter(isPublic));
   const getters = methods.filter(({ kind }) => kind === "getter")
-    .map((getter) => ({ ...getter, tsType: getter.functionDef!.returnType! }));
+    .map((getter) => ({ ...getter, tsType: (getter.functionDef ?? getter).returnType! }));
   const rows = [...properties, ...getters].map((property) => [
     md.code(property.name + (property.optional ? "?" : "")),
     linked(propertyType(property), exports),

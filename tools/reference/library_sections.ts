@@ -17,7 +17,8 @@ export const LIBRARIES: readonly Library[] = [
         "QueueHandler QueueProcessOptions QueueSchedules QueueScheduleOptions StandardSchema " +
         "StandardSchemaResult StandardSchemaIssue Requeued QueueJobDetails QueueJobPage",
       "Events": "EventTopic EventOptions Subscription SubscriptionOptions",
-      "Steps, waits and children": "RunningStep StepContext StepOptions StepError StepFailure " +
+      "Steps, waits and children":
+        "RunningStep StepArgument StepContext StepOptions StepError StepFailure " +
         "WorkflowStep SendAtEndOptions SignalOptions JobLifetime SaveOptions MessageToSend " +
         "Destination Stored JsonValue WaitForOptions ReceivedSignal SendOptions ChildJob " +
         "ChildrenOptions ChildOutcome ChildOutcomes ParentJob JobTimeline TimelineStep " +

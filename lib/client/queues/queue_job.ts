@@ -21,6 +21,7 @@ import type {
   ReceivedSignal,
   SaveOptions,
   SendOptions,
+  StepArgument,
   StepOptions,
   Stored,
   WaitForOptions,
@@ -150,9 +151,9 @@ export class QueueJob<Data = unknown> {
    * The promise rejects only after a `PermanentError` or the last retry, with a `StepError`. In a
    * plain queue, it rejects with every error of the function.
    */
-  step<Value>(
+  step<Value, Argument extends StepArgument = StepArgument>(
     name: string,
-    run: (step: WorkflowStep) => Value | Promise<Value>,
+    run: (step: WorkflowStep | Argument["step"]) => Value | Promise<Value>,
     options?: StepOptions,
   ): Promise<Stored<Value>> {
     if (this.job.steps === null) return awaitedLater(Promise.reject(this.failWithoutSteps()));

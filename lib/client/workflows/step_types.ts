@@ -49,6 +49,22 @@ export interface WorkflowStep extends RunningStep {
   ): void;
 }
 
+/**
+ * The function of a step receives a `WorkflowStep`. A wrapper whose type is `QueueJob["step"]` may
+ * pass that argument on as a `RunningStep`, which TypeScript 5.3 and later allow because of the
+ * setter.
+ */
+export interface StepArgument {
+  /** The argument of the step's function. */
+  get step(): WorkflowStep;
+  /**
+   * The documentation's linter would demand a return type, which a setter cannot have.
+   *
+   * @ignore
+   */
+  set step(step: RunningStep);
+}
+
 /** The options of `step.sendAtEnd`. */
 export interface SendAtEndOptions extends Omit<SendOptions, "delayMs" | "expiresInMs"> {
   /** Whether the job's death sends the message too. That dead job then cannot be retried. */
