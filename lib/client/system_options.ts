@@ -28,7 +28,8 @@ function trustOf({ tlsCa }: Partial<ClientOptions>): Partial<ClientOptions> {
   if (process.env.TRILOG_TLS_CA === SYSTEM) {
     return { sockets: new TlsSockets({ certificateAuthorities: null, certificate: null }) };
   }
-  const text = fileOf("TRILOG_TLS_CA");
+  // The text around the certificates may have any encoding.
+  const text = fileOf("TRILOG_TLS_CA", { fatal: false });
   return text === null ? {} : { tlsCa: text };
 }
 
@@ -48,7 +49,7 @@ function loginOf(options: Partial<ClientOptions>): Partial<ClientOptions> {
 }
 
 /** Returns the text of the file that a variable names, or null if the variable is not set. */
-function fileOf(variable: string): string | null {
+function fileOf(variable: string, decoding = { fatal: true }): string | null {
   const path = process.env[variable];
   if (!path) return null;
   const refusal = (reason: string) =>
@@ -56,7 +57,7 @@ function fileOf(variable: string): string | null {
   let text: string;
   try {
     // The decoder drops a byte order mark.
-    text = new TextDecoder("utf-8", { fatal: true }).decode(readFileSync(path));
+    text = new TextDecoder("utf-8", decoding).decode(readFileSync(path));
   } catch (cause) {
     // The value is not quoted, because a user may have put the secret itself into the variable.
     const code = Object(cause).code ?? Object(cause).name;
