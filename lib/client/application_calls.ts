@@ -7,6 +7,7 @@
 import { AsyncResource } from "node:async_hooks";
 import { resolvesWithin } from "../base/async/retry.ts";
 import type { Clock } from "../base/time/clock.ts";
+import type { EarlyStops } from "./early_stops.ts";
 
 /** A call may begin to await a stop at any time, so the stop looks for it at this interval. */
 const CHECK_MS = 50;
@@ -32,7 +33,7 @@ export class ApplicationCalls {
     },
   }[this.frameName];
 
-  constructor(private readonly clock: Clock) {}
+  constructor(private readonly clock: Clock, private readonly earlyStops?: EarlyStops) {}
 
   /** Calls a function in a copy of the creator's context, so its `enterWith` reaches no later call. */
   isolate<Value>(callback: () => Value): Value {
@@ -56,8 +57,10 @@ export class ApplicationCalls {
     const settled = Promise.allSettled([stopped]);
     // A call that begins with the stop is tracked only once it has returned its promise.
     await null;
-    while (this.runningCount > 0 && !await resolvesWithin(this.clock, CHECK_MS, settled)) {
-      if (wholeStackTrace().includes(this.frameName)) return;
+    // The first check does not wait, because a trace ends at a promise that a second caller awaits.
+    while (this.runningCount > 0) {
+      if (wholeStackTrace().includes(this.frameName)) return this.earlyStops?.add(stopped);
+      if (await resolvesWithin(this.clock, CHECK_MS, settled)) break;
     }
     await stopped;
   }

@@ -14,6 +14,7 @@ import type { Caller } from "../consensus/net/rpc_client.ts";
 import type { Method } from "../protocol/method.ts";
 import { type ClusterMetadata, originMethod, type TopicMetadata } from "../protocol/mod.ts";
 import { CLIENT_OPTIONS, type ClientOptions } from "./client_options.ts";
+import { EarlyStops } from "./early_stops.ts";
 import { withEnvironment } from "./system_options.ts";
 import type { PartitionPin, PartitionRequest, RequestOptions } from "./connection/access.ts";
 import { AppendWindows } from "./connection/append_window.ts";
@@ -146,6 +147,8 @@ export class Client {
   private originReader: Client | null = null;
   /** @internal */
   isClosed = false;
+  /** @internal */
+  readonly earlyStops: EarlyStops = new EarlyStops();
   private readonly locks: Locks = new Locks(this);
   /** @internal */
   backlog!: JobBacklog;
@@ -336,9 +339,15 @@ export class Client {
 
   /**
    * Cancels all requests and closes all connections. Locks that are still held expire. Log lines
-   * of jobs that are not stored yet are still sent, for up to three seconds.
+   * of jobs that are not stored yet are still sent, for up to three seconds. If a handler has
+   * awaited the `stop` of its own worker or consumer, the client closes when that stop is complete.
    */
   close(): void {
+    this.earlyStops.afterAll(() => this.closeNow());
+  }
+
+  /** Closes the client without regard to unfinished stops. */
+  private closeNow(): void {
     this.isClosed = true;
     this.originReader?.close();
     this.logWriter.close(() => this.duplicate(this.clusterId));
@@ -387,7 +396,7 @@ export class Client {
    * before you close the client.
    */
   relay(options: RelayOptions): Relay {
-    const start = () => new Relay(this.clock, options);
+    const start = () => new Relay(this.clock, options, this.earlyStops);
     return this.tracing?.detached(start) ?? start();
   }
 

@@ -140,3 +140,39 @@ Deno.test("a relay's query and its onError can stop it", () =>
       await relay.stop();
     }
   }));
+
+Deno.test("handlers that share one shutdown, which also closes the client, finish their jobs", () =>
+  smallScenario(async ({ client, wait }) => {
+    for (const kind of ["queue", "workflow"]) {
+      const own = client.duplicate(null);
+      const jobs = [await client[kind](kind).add(100), await client[kind](kind).add(110)];
+      const shutDown = async () => {
+        await worker.stop();
+        own.close();
+      };
+      let shutdown = null;
+      const worker = own[kind](kind).process(async ({ data }) => {
+        await wait(data);
+        await (shutdown ??= shutDown());
+        await wait(1_000);
+      }, { concurrency: 2, stopOnSignal: false });
+      await worker.finished;
+      for (const job of jobs) assertEquals([kind, (await job.status()).state], [kind, "done"]);
+      assertEquals(own.isClosed, true);
+    }
+  }));
+
+Deno.test("a consumer's handler that stops it and closes the client still commits", () =>
+  smallScenario(async ({ client }) => {
+    await client.createTopic("orders");
+    for (const value of ["a", "b"]) await client.enqueue("orders", value);
+    const own = client.duplicate(null);
+    const consumer = own.consumer("billing", ["orders"]);
+    await consumer.each(async () => {
+      await consumer.stop();
+      own.close();
+    });
+    const successor = client.consumer("billing", ["orders"]);
+    assertEquals([(await successor.next()).offset, own.isClosed], [1, true]);
+    await successor.stop();
+  }));

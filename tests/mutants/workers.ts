@@ -24,7 +24,7 @@ export const workerMutants: readonly Mutant[] = [
   {
     name: "stop-waits-for-its-caller",
     file: "lib/client/application_calls.ts",
-    find: "if (wholeStackTrace().includes(this.frameName)) return;",
+    find: "if (wholeStackTrace().includes(this.frameName)) return this.earlyStops?.add(stopped);",
     put: "",
     breaks: "A handler that awaits its worker's stop loses its job after the grace period.",
     killers: ["tests/client/own_callbacks_test.ts"],

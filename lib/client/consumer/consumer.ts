@@ -12,6 +12,7 @@ import { type ErrorCode, isTemporary, toTrilogError, TrilogError } from "../../b
 import { every } from "../../base/async/periodic.ts";
 import { ApplicationCalls } from "../application_calls.ts";
 import { inWordsOf } from "../application_wording.ts";
+import type { EarlyStops } from "../early_stops.ts";
 import type { BatchRecord } from "../../protocol/batch/batch_reader.ts";
 import type { PartitionRequests } from "../connection/access.ts";
 import { ConsumedPartition } from "./consumed_partition.ts";
@@ -46,7 +47,10 @@ const ENDING_CODES: readonly ErrorCode[] = [
 ];
 
 /** The part of the client that a consumer uses. Tests implement it with a fake cluster. */
-export type ConsumerAccess = PartitionRequests & GroupAccess;
+export type ConsumerAccess = PartitionRequests & GroupAccess & {
+  /** @internal */
+  readonly earlyStops?: EarlyStops;
+};
 
 /**
  * The view of a consumed partition that a transaction uses. It is declared separately so that the
@@ -143,7 +147,7 @@ export class Consumer implements AsyncIterable<Message> {
     this.oldestFirst = oldestFirst ? new OldestFirst(access.clock, () => this.wakeUp()) : null;
     this.expulsions = new RepeatedExpulsions(group, sessionTimeoutMs);
     const onThrown = (thrown: unknown) => this.queueError(thrown);
-    this.calls = new ApplicationCalls(access.clock);
+    this.calls = new ApplicationCalls(access.clock, access.earlyStops);
     this.listeners = new RebalanceListeners(options, onThrown, access.clock, revokeMs, this.calls);
     const ownsPartition = (topic: string, partition: number) =>
       this.assignedPartition(topic, partition) !== undefined;
@@ -377,7 +381,9 @@ export class Consumer implements AsyncIterable<Message> {
     // `each` reports a failure too, so a signal's listener need not await this promise. It gets no
     // handler before a failure, because a stack trace does not follow a promise that has two.
     this.stopping.catch(() => awaitedLater(stopped));
-    return this.handlerCalls.isCaller ? Promise.resolve() : stopped;
+    if (!this.handlerCalls.isCaller) return stopped;
+    this.access.earlyStops?.add(this.stopping);
+    return Promise.resolve();
   }
 
   /** Warns before a stop commits the messages in whose processing a loop was left. */

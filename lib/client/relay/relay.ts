@@ -6,6 +6,7 @@ import { isCausedByClosedClient, TrilogError } from "../../base/errors.ts";
 import { visible } from "../../base/text/visible.ts";
 import { validDelayMs } from "../../protocol/jobs/delays.ts";
 import { ApplicationCalls } from "../application_calls.ts";
+import type { EarlyStops } from "../early_stops.ts";
 import { asError } from "../workers/job_errors.ts";
 import { DEFAULT_UNIQUE_FOR_MS } from "../jobs/job_ids.ts";
 import { durationOption, integerOption, numberOption, requireKnownOptions } from "../options.ts";
@@ -43,7 +44,7 @@ export class Relay {
   private readonly onError: NonNullable<RelayOptions["onError"]>;
 
   /** @internal */
-  constructor(clock: Clock, options: RelayOptions) {
+  constructor(clock: Clock, options: RelayOptions, earlyStops?: EarlyStops) {
     requireKnownOptions(options, OPTION_NAMES);
     const { query, dialect, pollMs = 500, batchSize = 100 } = options;
     const { uniqueForMs = DEFAULT_UNIQUE_FOR_MS, table: name = DEFAULT_OUTBOX_TABLE } = options;
@@ -56,7 +57,7 @@ export class Relay {
     }
     validDelayMs("option uniqueForMs", numberOption("uniqueForMs", uniqueForMs, MIN_UNIQUE_FOR_MS));
     const intervalMs = durationOption("pollMs", pollMs, 1);
-    this.calls = new ApplicationCalls(clock);
+    this.calls = new ApplicationCalls(clock, earlyStops);
     const ownQuery: typeof query = (...given) => this.calls.run(() => query(...given));
     const table = new OutboxTable(clock, ownQuery, dialect, name);
     const report = (error: Error, row: InvalidOutboxRow | null) => this.report(error, row);

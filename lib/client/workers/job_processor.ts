@@ -192,7 +192,7 @@ export class JobProcessor {
     }
     const { clock, tracing } = access;
     this.clock = clock;
-    this.calls = new ApplicationCalls(clock);
+    this.calls = new ApplicationCalls(clock, access.earlyStops);
     this.handler = tracing === undefined
       ? handler
       : (job) => tracing.process(job, options.group, () => this.calls.follow(handler(job)));
@@ -232,7 +232,7 @@ export class JobProcessor {
    * and passes the affected jobs to `onError` or prints them. A later call can shorten the wait.
    *
    * If one of the worker's own handlers or callbacks awaits it, it resolves early, because the stop
-   * waits for that caller. Await `finished` elsewhere before you close the client.
+   * waits for that caller. The caller may close the client, but must not end the process.
    */
   async stop(options: StopProcessingOptions = {}): Promise<void> {
     warnAboutUnknownFields("the options of worker.stop", options, { graceMs: true });

@@ -2,6 +2,7 @@
 
 import type { PartitionRequests } from "../connection/access.ts";
 import type { Managers } from "../connection/managers.ts";
+import type { EarlyStops } from "../early_stops.ts";
 import type { LogWriter } from "../logs/log_writer.ts";
 import type { Tracing } from "../tracing/tracing.ts";
 import type { ValueOptions } from "../values/value_options.ts";
@@ -75,6 +76,8 @@ export interface WorkAccess extends PartitionRequests {
   readonly logWriter?: LogWriter | undefined;
   /** @internal */
   readonly isClosed?: boolean | undefined;
+  /** @internal */
+  readonly earlyStops?: EarlyStops | undefined;
   /** Receives a worker's warnings instead of the standard error. */
   readonly warn?: ((line: string) => void) | undefined;
 }
