@@ -16,6 +16,7 @@ from types import SimpleNamespace
 
 import pytest
 import urllib3
+from both_forms import client_in
 from processes import PATIENCE, Server, eventually, fails_with, run_trilog
 from secure_server import PASSWORD, SecureServer
 
@@ -289,3 +290,37 @@ def test_the_password_is_the_first_line_of_its_file_that_is_not_blank(tmp_path, 
     monkeypatch.setenv("TRILOG_PASSWORD_FILE", str(tmp_path / "password"))
     given, read = (trilog.Client(user="ann", password=one) for one in ("a b", None))
     assert read._transport.connection.headers == given._transport.connection.headers
+
+
+@pytest.mark.parametrize("form", ["blocking", "asyncio"])
+def test_readers_watches_and_locks_notice_a_restore(tmp_path, name, form):
+    address, file, losses = free_addresses(1)[0], tmp_path / "backup", []
+    with client_in(form, address) as client:
+        with Server(tmp_path, listen=address) as old:
+            run_trilog("cluster", "backups", "--every=15m", "--bootstrap", old.address)
+            client.queue(name).add("saved")
+            client.kv.set("mode", "saved")
+            run_trilog("cluster", "backup", file, "--routine", "--bootstrap", address)
+            client.queue(name).add("lost")
+            watch = client.kv.watch(after=client.kv.set("mode", "lost"))
+            lock, holders = client.lock("leader", ttl=600), client.watch_lock("leader")
+            reader, unused = (client.reader(name, 0, offset=offset) for offset in (0, 2))
+            assert len(reader.read()) == 2 and next(holders).token == lock.token
+        with Server(tmp_path) as hidden:
+            run_trilog("cluster", "restore", file, "--bootstrap", hidden.address)
+            heir = trilog.Client(hidden.address).queue(name).add("new").address
+        with Server(tmp_path, listen=address, data=hidden.data) as restored:
+            assert restored.address == address
+            for stale in (reader, reader, unused):
+                with fails_with("wrong_cluster"):
+                    stale.read()
+            with fails_with("changes_forgotten"):
+                next(watch)
+            with fails_with("fenced"):
+                client.kv.set("mode", "stale", fence=lock)
+            assert next(holders) is None and client.kv.get("mode").text() == "saved"
+            with client.lock("leader", wait=0) as successor:
+                assert successor.token > lock.token and not lock.release()
+            reader = client.reader(name, 0, offset=0, on_loss=lambda *ends: losses.append(ends))
+            assert [next(reader).json() for _ in range(2)] == ["saved", "new"]
+            assert losses == [(1, int(heir.rpartition("/")[2]))]

@@ -86,3 +86,12 @@ def test_a_server_without_the_routes_is_named_as_too_old(client, name, monkeypat
     after_responses(monkeypatch, refuse)
     with fails_with("unsupported_version", "Upgrade"):
         client.reader(name, 0, offset=0).read()
+
+
+def test_a_callback_that_would_never_run_is_refused(either, name):
+    async def on_loss(start, end):
+        pass
+
+    for callback in (on_loss, "log"):
+        with fails_with("invalid_argument", "on_loss"):
+            either.reader(name, 0, offset=0, on_loss=callback)

@@ -250,7 +250,8 @@ class Client(_BaseClient):
         self, topic: str, partition: int, *, offset: int, **options: Unpack[ReaderOptions]
     ) -> Reader:
         """Returns a reader of one partition, which starts at `offset` and belongs to no group."""
-        return Reader(self._transport, self._closings, Records(topic, partition, offset, options))
+        records = Records(self._transport.connection, topic, partition, offset, options)
+        return Reader(self._transport, self._closings, records)
 
     def offset(
         self, topic: str, partition: int, at: Literal["earliest", "latest"] | datetime
@@ -443,7 +444,7 @@ class AsyncClient(_BaseClient):
         self, topic: str, partition: int, *, offset: int, **options: Unpack[ReaderOptions]
     ) -> AsyncReader:
         """See `Client.reader`."""
-        records = Records(topic, partition, offset, options)
+        records = Records(self._transport.connection, topic, partition, offset, options)
         return AsyncReader(self._transport, self._closings, records)
 
     async def offset(

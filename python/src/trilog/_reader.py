@@ -1,6 +1,7 @@
 """Reads one partition in offset order. The position is the reader's own, and no server keeps it."""
 
 import base64
+import inspect
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
@@ -8,8 +9,10 @@ from typing import Any, Literal
 
 from typing_extensions import TypedDict
 
+from . import _redirection
 from ._async_transport import AsyncTransport
-from ._cluster import ClusterRestoredError
+from ._cluster import cluster_of
+from ._connection import Connection
 from ._errors import TrilogError, invalid
 from ._feeds import AsyncFeed, Check, Closings, Feed, Source
 from ._options import Fields
@@ -31,7 +34,7 @@ class ReaderOptions(TypedDict, total=False):
     #: `topic_replaced`. "restart" continues at the first message of the new topic.
     on_replaced: Literal["fail", "restart"]
     #: Called when the messages from the first offset up to but excluding the second were lost in
-    #: an unclean recovery. Reading continues after them.
+    #: an unclean recovery. Reading continues after them. It cannot be `async`.
     on_loss: Callable[[int, int], object]
 
 
@@ -68,12 +71,19 @@ def _decoded(text: str | None) -> bytes | None:
 
 
 def _ask(
-    topic: str, partition: int, route: str, fields: Fields, is_abandoned: Check | None = None
+    topic: str,
+    partition: int,
+    route: str,
+    fields: Fields,
+    is_abandoned: Check | None = None,
+    cluster: str | None = None,
 ) -> Operation[Fields]:
     path = path_of("topics", topic, "partitions", str(whole_option("partition", partition)), route)
     timeout = RESPONSE_TIMEOUT + fields.get("wait_seconds", 0)
     try:
-        return (yield Request("GET", path, fields, timeout, is_abandoned=is_abandoned))
+        return (
+            yield Request("GET", path, fields, timeout, is_abandoned=is_abandoned, cluster=cluster)
+        )
     except TrilogError as error:
         if error.code != "no_such_route":
             raise
@@ -94,13 +104,25 @@ def find_offset(topic: str, partition: int, at: str | datetime) -> Operation[int
 
 
 class Records(Source[Record]):
-    def __init__(self, topic: str, partition: int, offset: int, options: ReaderOptions) -> None:
+    def __init__(
+        self,
+        connection: Connection,
+        topic: str,
+        partition: int,
+        offset: int,
+        options: ReaderOptions,
+    ) -> None:
         super().__init__()
         for name, value in options.items():
             if name not in ReaderOptions.__annotations__:
                 raise invalid(f"use option {name}", "it is unknown")
             if name in _CHOICES and value not in _CHOICES[name]:
                 raise invalid(f"use option {name}", f"it is none of {', '.join(_CHOICES[name])}")
+        on_loss: object = options.get("on_loss")
+        if on_loss is not None and (not callable(on_loss) or inspect.iscoroutinefunction(on_loss)):
+            raise invalid("use option on_loss", "it must be a function that is not async")
+        # A restored cluster gives the offsets after its backup to other messages.
+        self._cluster = _redirection.redirected(connection).cluster.id
         self._topic, self._partition, self._options = topic, partition, options
         self._next = whole_option("offset", offset)
         #: The parameter that tells this partition from that of a later topic with the same name.
@@ -129,9 +151,6 @@ class Records(Source[Record]):
         seeks, fields = self._seeks, {"from": self._next, "wait_seconds": _WAIT_SECONDS}
         try:
             page = yield from self._ask("messages", {**fields, **self._pin})
-        except ClusterRestoredError:
-            # The next response says whether the restored cluster has the same partition.
-            return
         except TrilogError as error:
             page = yield from self._resume_after(error)
         self._pin = {"partition_id": page["partition_id"]}
@@ -155,7 +174,10 @@ class Records(Source[Record]):
         return {**found, "next": found["offset"], "messages": [], "lost": []}
 
     def _ask(self, route: str, fields: Fields) -> Operation[Fields]:
-        return _ask(self._topic, self._partition, route, fields, self.has_ended)
+        place = self._topic, self._partition
+        response = yield from _ask(*place, route, fields, self.has_ended, self._cluster)
+        self._cluster = cluster_of(response)
+        return response
 
     def _record_of(self, fields: Fields) -> Record:
         key, value = _decoded(fields["key_base64"]), _decoded(fields["value_base64"])
@@ -188,7 +210,8 @@ class Reader(Feed[Record], _Position):
         """Returns the next messages, or an empty list if none arrives within a second.
 
         Raises `unavailable` after the client's timeout, and `cancelled` once the reader is stopped.
-        After any other error, the next call tries again.
+        After any other error, the next call tries again. Once the cluster has been restored from a
+        backup, every call raises `wrong_cluster`, so create a new reader.
         """
         return self._transport.run(self._records.read())
 
