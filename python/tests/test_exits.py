@@ -8,6 +8,7 @@ import pytest
 from processes import PATIENCE, eventually
 
 import trilog
+from trilog._worker.host_loop import guarding_child_tasks
 from trilog._worker.own_loop import run_in_own_loop
 from trilog.testing import run_job
 
@@ -96,3 +97,41 @@ def test_an_exit_that_is_meant_for_the_program_ends_the_loop(source):
             run_in_own_loop(main())
     finally:
         signal.signal(signal.SIGTERM, original)
+
+
+def test_the_applications_own_loop_outlasts_a_child_task_that_exits(server, name):
+    async def main():
+        loop, beside = asyncio.get_running_loop(), asyncio.Event()
+        async with trilog.AsyncClient(server.address) as client:
+            queue = client.queue(name, retries=0)
+
+            @queue.handler(concurrency=10)
+            async def run(job):
+                await (CHILDREN[job.data]() if job.data else beside.wait())
+
+            worker, healthy = trilog.Worker(queue), await queue.add(None)
+            running = asyncio.create_task(worker.run_async())
+            for form in CHILDREN:
+                with pytest.raises(trilog.JobFailedError, match=r"sys\.exit\(3\)"):
+                    await (await queue.add(form)).result(PATIENCE)
+            assert asyncio.create_task(own := beside.wait()).get_coro() is own
+            beside.set()
+            await healthy.result(PATIENCE)
+            worker.stop()
+            await running
+        assert loop.get_task_factory() is None
+
+    asyncio.run(main())
+
+
+def test_the_applications_task_factory_stays():
+    def factory(loop, coroutine, **options):
+        return asyncio.Task(coroutine, loop=loop, **options)
+
+    async def main():
+        (loop := asyncio.get_running_loop()).set_task_factory(factory)
+        with guarding_child_tasks(loop):
+            assert loop.get_task_factory() is factory
+        assert loop.get_task_factory() is factory
+
+    asyncio.run(main())

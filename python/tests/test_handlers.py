@@ -4,6 +4,8 @@ import asyncio
 import enum
 import logging
 import os
+import signal
+import sqlite3
 import threading
 import urllib.request
 from unittest import mock
@@ -392,3 +394,57 @@ def test_a_relay_can_be_stopped_from_its_own_threads(client, name, caller):
 
 def source_of(record):
     return "log" if record.threadName == "trilog-relay" else None
+
+
+@pytest.mark.parametrize("count", [1, 2])
+@pytest.mark.parametrize("join", [lambda task: task, asyncio.gather], ids=["await", "gather"])
+def test_handlers_can_await_the_stop_of_their_own_or_each_others_worker(
+    server, client, name, count, join
+):
+    started, finished, workers, tasks = [], [], [], []
+
+    async def run(job):
+        started.append(job.data)
+        await asyncio.to_thread(eventually, lambda: len(started) == count + 1)
+        if job.data is None:
+            await asyncio.sleep(0.3)
+        else:
+            workers[job.data].stop(PATIENCE / 4)
+            await join(tasks[job.data])
+        finished.append(job.data)
+
+    async def main():
+        own = trilog.AsyncClient(server.address)
+        for number in range(count):
+            (queue := own.queue(f"{name}-{number}")).handler(concurrency=2)(run)
+            workers.append(trilog.Worker(queue))
+            tasks.append(asyncio.create_task(workers[-1].run_async()))
+        await asyncio.gather(*tasks)
+        assert None in finished
+        await asyncio.to_thread(eventually, lambda: len(finished) == count + 1)
+
+    jobs = [client.queue(f"{name}-{one}").add((one + 1) % count) for one in range(count)]
+    jobs.append(client.queue(f"{name}-0").add(None))
+    asyncio.run(main())
+    assert [job.status().state for job in jobs] == ["done"] * (count + 1)
+
+
+@pytest.mark.parametrize("is_started", [False, True])
+def test_a_signal_handler_can_stop_a_relay_during_a_flush(client, name, monkeypatch, is_started):
+    def move_batch(_):
+        if threading.current_thread() is threading.main_thread():
+            signal.raise_signal(signal.SIGTERM)
+            events.append("moved")
+        return False
+
+    monkeypatch.setattr(outbox._mover.Mover, "move_batch", move_batch)
+    monkeypatch.setattr(outbox._mover.Mover, "close", lambda _: events.append("closed"))
+    events, relay = [], outbox.Relay(lambda: sqlite3.connect(":memory:"), [client.queue(name)])
+    original = signal.signal(signal.SIGTERM, lambda *_: relay.stop())
+    try:
+        if is_started:
+            relay.start()
+        assert relay.flush() == 0
+    finally:
+        signal.signal(signal.SIGTERM, original)
+    assert events[:2] == ["moved", "closed"] and relay._thread is None

@@ -623,7 +623,9 @@ class AsyncJob(BaseJob[Input]):
         refuse_late: bool = False,
     ) -> Signal | None:
         """See `Job.wait_for`."""
-        return waits.signal_of(await self._wait(waits.wait_for(name, signals, timeout, refuse_late)))
+        return waits.signal_of(
+            await self._wait(waits.wait_for(name, signals, timeout, refuse_late))
+        )
 
     async def children(
         self,

@@ -60,6 +60,11 @@ class Dispatcher:
         #: For each job with a hard limit whose handler has not returned, its calls in threads.
         self._calls: dict[str, set[Future[Any]]] = {}
 
+    @property
+    def running_attempts(self) -> list[Attempt]:
+        with self._lock:
+            return list(self._running.values())
+
     def is_stopping(self) -> bool:
         return self._lifetime.stop.is_requested
 

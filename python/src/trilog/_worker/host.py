@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from .._async_transport import AsyncTransport
+from .._attempt import Attempt
 from .._child_queues import warn_about_child_queues
 from .._clock import monotonic
 from .._definition import Definition
@@ -69,6 +70,10 @@ class Host:
     def abort_at(self) -> float:
         """The end of the grace period, which is infinite before a stop."""
         return self._lifetime.stop.abort_at
+
+    @property
+    def running_attempts(self) -> list[Attempt]:
+        return [attempt for one in self._dispatchers for attempt in one.running_attempts]
 
     def plans(self) -> list[Plan]:
         concurrency = self._options.concurrency

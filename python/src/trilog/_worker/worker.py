@@ -1,26 +1,34 @@
 """The worker that runs inside an application's process, with its supervisor as a child."""
 
 import asyncio
+import contextlib
 import dataclasses
 import logging
 import math
 import os
 import subprocess
 import threading
+from collections.abc import Callable
 from typing import Any
 
+from .. import _timers
 from .._errors import TrilogError, invalid
 from .._event import BaseEvent, runnable_queues
 from .._options import Duration, seconds_of
 from .._queue import BaseQueue
+from . import joins
 from .channel import Channel
 from .host import Host
+from .host_loop import guarding_child_tasks
 from .interpreter import start_interpreter
 from .options import WorkerOptions, default_name, grace_seconds_of
 from .own_loop import run_in_own_loop
 from .threads import HandlerExecutor, in_thread
 
 log = logging.getLogger("trilog")
+
+#: A stopping worker looks at this interval whether its handlers are waiting for its end.
+_JOIN_CHECK_SECONDS = 0.1
 
 # A terminal and systemd signal all processes of a worker, but this one must outlast the handlers.
 _SUPERVISOR_CODE = """import signal
@@ -57,6 +65,7 @@ class Worker:
         chosen = dict.fromkeys(queue for given in queues for queue in runnable_queues(given))
         self._host = Host([queue._definition for queue in chosen], self._options)
         self._has_run = False
+        self._on_stop: Callable[[], object] = lambda: None
         #: Is set once all queues exist and have their settings, so that the worker receives jobs.
         self.ready: threading.Event = self._host.ready
 
@@ -73,7 +82,8 @@ class Worker:
         An error is also logged, because a web server awaits this task only when it shuts down.
         """
         try:
-            await self._run_in_this_loop()
+            with guarding_child_tasks(asyncio.get_running_loop()):
+                await self._run_in_this_loop()
         except TrilogError as error:
             log.error("The worker has ended, and runs no more jobs. %s", error)
             raise
@@ -84,17 +94,37 @@ class Worker:
         Jobs that are still running after `grace` return to their queue, and lose no attempt.
         """
         self._host.stop(self._host.grace_seconds if grace is None else seconds_of("grace", grace))
+        with contextlib.suppress(RuntimeError):  # The application has closed the loop.
+            self._on_stop()
 
     async def _run_in_this_loop(self) -> None:
         loop = asyncio.get_running_loop()
         running = asyncio.wrap_future(in_thread("trilog-worker", lambda: self._run(loop)))
         self._loop_guard = loop.create_task(self._keep_loop_during_stop(running))
+        task = asyncio.current_task()
+        assert task is not None
+        joins.tasks[self._host] = task
         try:
-            await asyncio.shield(running)
+            await self._await_end(running)
         except asyncio.CancelledError:
             self.stop()
-            await asyncio.shield(running)
+            await self._await_end(running)
             raise
+        finally:
+            joins.tasks.pop(self._host, None)
+
+    async def _await_end(self, running: "asyncio.Future[None]") -> None:
+        """Returns early if the last jobs wait for that. The loop's guard then awaits the rest."""
+        loop, stopping = running.get_loop(), asyncio.Event()
+        self._on_stop = lambda: loop.call_soon_threadsafe(stopping.set)
+        running.add_done_callback(lambda _: stopping.set())
+        if self._host.abort_at == math.inf:
+            await stopping.wait()
+        while not running.done():
+            if joins.awaits_itself(self._host):
+                return
+            await _timers.wait(running, _JOIN_CHECK_SECONDS)
+        running.result()
 
     async def _keep_loop_during_stop(self, running: "asyncio.Future[None]") -> None:
         """`asyncio.run` ends by cancelling all tasks, and waits for them but not for threads."""

@@ -1,8 +1,9 @@
 """The relay, which polls the outbox table for each of its queues in turn."""
 
+import contextlib
 import logging
 import threading
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
@@ -82,6 +83,8 @@ class Relay:
         self._woken = threading.Event()
         self._is_stopping = False
         self._thread: threading.Thread | None = None
+        #: For each thread that is inside a method, whether it must stop the relay when it leaves.
+        self._callers: dict[int, bool] = {}
 
     def start(self) -> None:
         """Starts polling. In a server that forks, call it after the fork.
@@ -91,34 +94,58 @@ class Relay:
         if self._thread is not None:
             raise invalid("start the relay", "it is running already")
         self._is_stopping = False
-        with self._lock:
-            self._database.check_driver()
-        enable_worker_log()
-        self._thread = threading.Thread(target=self._repeat, name="trilog-relay", daemon=True)
-        self._thread.start()
+        with self._deferring_stop():
+            with self._lock:
+                self._database.check_driver()
+            enable_worker_log()
+            self._thread = threading.Thread(target=self._repeat, name="trilog-relay", daemon=True)
+            self._thread.start()
 
     def wake(self) -> None:
         """Reads the table now instead of at the next poll. Call it after a commit."""
-        self._woken.set()
+        with self._deferring_stop():
+            self._woken.set()
 
     def flush(self) -> int:
         """Moves all committed rows and returns their number, or raises. It needs no `start`."""
         count = 0
-        for mover in self._movers.values():
-            has_more = True
-            while has_more:
-                with self._lock:
-                    before = mover.moved_rows
-                    has_more = mover.move_batch()
-                    count += mover.moved_rows - before
+        with self._deferring_stop():
+            for mover in self._movers.values():
+                has_more = True
+                while has_more:
+                    with self._lock:
+                        before = mover.moved_rows
+                        has_more = mover.move_batch()
+                        count += mover.moved_rows - before
         return count
 
     def stop(self) -> None:
         """Waits for the current batch, and closes the connections. Other rows stay in the table.
 
         If `connect` or a log handler calls it from one of the relay's threads, it returns at once.
+        A signal handler that interrupts `flush` also returns at once, and the stop follows `flush`.
         """
         self._is_stopping = True
+        if (caller := threading.get_ident()) in self._callers:
+            self._callers[caller] = True
+            return
+        with self._deferring_stop():
+            self._stop()
+
+    @contextlib.contextmanager
+    def _deferring_stop(self) -> Iterator[None]:
+        """A signal handler runs in the thread that it interrupts, which may be holding a lock."""
+        if (caller := threading.get_ident()) in self._callers:
+            yield
+            return
+        try:
+            self._callers[caller] = False
+            yield
+        finally:
+            if self._callers.pop(caller, False):
+                self.stop()
+
+    def _stop(self) -> None:
         self._woken.set()
         thread = self._thread
         if self._database.is_caller or thread is threading.current_thread():
