@@ -275,6 +275,14 @@ export const ERROR_SECTIONS: readonly ErrorSection[] = [{
       "restore or a start on a copy, a job that was lost has this code too.",
       "Keep results for longer, or let the handler store what must last in your database.",
     ],
+    upload_needed: [
+      "A step's value is large, and the coordinator has not received all of it.",
+      "Upload the value from its start, and then repeat the request. The libraries do that themselves.",
+    ],
+    value_lost: [
+      "The servers have lost a large value of a step, as after an unclean recovery or a start on a copy.",
+      "The job cannot continue, and a retry makes it dead again. Rerun it to begin anew.",
+    ],
     results_not_kept: [
       "The job's work group keeps no results.",
       "Set the group's `keepResultsMs` above 0.",

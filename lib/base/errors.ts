@@ -139,6 +139,10 @@ export const errorCodes = {
   job_finished: { retryable: false, outcome: "certain" },
   /** The job is finished, but its result is not stored. */
   forgotten: { retryable: false, outcome: "certain" },
+  /** A step was sent before its value had been uploaded completely to the present coordinator. */
+  upload_needed: { retryable: false, outcome: "certain" },
+  /** The servers have lost a large value that its job still needs. */
+  value_lost: { retryable: false, outcome: "certain" },
   results_not_kept: { retryable: false, outcome: "certain" },
   no_such_member: { retryable: false, outcome: "certain" },
   too_many_groups: { retryable: false, outcome: "certain" },

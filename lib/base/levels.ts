@@ -292,6 +292,9 @@ export const AWAITED_JOBS_LEVEL = NINTH_LEVEL;
 /** A server that supports this level tells a caller, on request, how many of its bytes have arrived. */
 export const RECEIPTS_LEVEL = NINTH_LEVEL;
 
+/** Steps may return large values, which are stored in value partitions. */
+export const LARGE_VALUES_LEVEL = NINTH_LEVEL;
+
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 9;
 

@@ -31,6 +31,8 @@ export const MARKS = {
   scan_omitted_ids: "A scan had no room for the ids of its jobs.",
   scan_passed_recovery_gap: "A scan passed the gap of a recovery before the first message.",
   step_limit_exceeded: "A job became dead because it exceeded a limit of its steps.",
+  values_moved: "The values of a job were moved from its record to the disk.",
+  value_uploaded: "A step was stored with a value that had been uploaded in pieces.",
   wake_without_room: "A job had no room for the step that consumes its wake signal.",
   signal_repeated: "The request of a stored signal was repeated.",
   early_signal_refused: "A signal was refused because the records were full.",

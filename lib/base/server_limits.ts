@@ -45,6 +45,8 @@ export interface ServerLimits {
   /** The number and the size of the steps, cursors and waits of one job. */
   readonly stepsPerJob: number;
   readonly stepBytesPerJob: number;
+  /** The size of the values of all steps of one job, including those on the disk. */
+  readonly valueBytesPerJob: number;
   /** The number and the size of the signals that one job has not consumed. */
   readonly signalsPerJob: number;
   readonly signalBytesPerJob: number;
@@ -136,6 +138,7 @@ export const DEFAULT_LIMITS: ServerLimits = {
   jobRecordsBytes: limits.jobRecordsBytes,
   stepsPerJob: 1_000,
   stepBytesPerJob: 512 * KIB,
+  valueBytesPerJob: 64 * MIB,
   signalsPerJob: 100,
   signalBytesPerJob: 128 * KIB,
   messagesPerStep: 1_000,

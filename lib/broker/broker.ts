@@ -37,6 +37,7 @@ import {
   type Assignments,
   COORDINATOR_TOPIC,
   isStorePartition,
+  isValuePartition,
   leadersMethod,
   type Method,
   metricsMethod,
@@ -83,6 +84,7 @@ import { DiskSpace } from "./space/disk_space.ts";
 import { logSamplesOf } from "./space/log_samples.ts";
 import { WorkTopics } from "./space/work_topics.ts";
 import type { DiskReport } from "../consensus/net/reports/disk_report.ts";
+import { serveChunks } from "./handlers/values.ts";
 
 /** Closing a log takes two syncs. With more replicas than this, a stop runs them concurrently. */
 const MAX_SERIAL_CLOSES = 100;
@@ -471,8 +473,9 @@ export class Broker {
   /** Returns whether a caller may read the log entries of a Raft group on this broker. */
   mayReadLog(principal: Principal, group: string): boolean {
     const manifest = this.hosting.byRaftGroup(group)?.manifest;
-    // The store's log names the keys of all users.
-    const topic = manifest && isStorePartition(manifest) ? CLUSTER : manifest?.topic;
+    // These logs hold the keys and the values of all users.
+    const isShared = manifest && (isStorePartition(manifest) || isValuePartition(manifest));
+    const topic = isShared ? CLUSTER : manifest?.topic;
     return topic !== undefined && this.access.mayReadLog(principal, topic);
   }
 
@@ -536,6 +539,7 @@ export class Broker {
     };
     serveWrites(context);
     serveJobIds(context);
+    serveChunks(context);
     serveReads(context);
     serveLogOffsets(context);
     serveCommittedOffsets(context);

@@ -137,7 +137,7 @@ export class Maintenance {
     const assigned = assignments.replica(partition.raftGroupId);
     if (assigned === undefined || assigned.isRestoring) return;
     this.retention.maintain(partition, assigned.settings, managerLink.hasRecentAssignments);
-    if (assigned.untilDone) this.finishedMessages.maintain(partition);
+    if (partition.isUntilDone()) this.finishedMessages.maintain(partition);
     jobIds.maintain(partition);
     this.heldIds.maintain(partition);
     this.senderEviction.maintain(partition);

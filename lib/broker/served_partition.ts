@@ -57,6 +57,8 @@ export class ServedPartition extends ServedReplica {
    * compacted.
    */
   compaction: () => CompactionSettings | null = () => null;
+  /** Whether the messages are the chunks of large values, which only coordinators may reach. */
+  holdsValues = false;
   /** Returns whether the topic has the option `--until-done`, according to the latest assignments. */
   isUntilDone: () => boolean = () => false;
   /** Returns whether the topic has the option `--hold-ids`, according to the latest assignments. */

@@ -13,11 +13,13 @@ import type { TableBytes, TableReport } from "../base/load/memory_budget.ts";
 import { reportedSizes } from "./table_reports.ts";
 import { sentence } from "../base/text/sentence.ts";
 import { THIS_GROUP } from "../protocol/nouns.ts";
+import { ValueHolds } from "./workflows/values/value_holds.ts";
 
 /** A span takes 24 bytes, in a chunk that is between half full and full. */
 export const SPAN_BYTES = 40;
 
 export class CoordinatorPartition extends ServedReplica {
+  readonly valueHolds = new ValueHolds();
   private lastReport: TableReport | null = null;
 
   constructor(

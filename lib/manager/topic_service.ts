@@ -52,6 +52,12 @@ export class TopicService {
     this.serveTopics();
     serve(rpc, topicDirectoryMethod, (request, call) => this.directory(request, call), "peers");
     serve(rpc, protocol.createStoreMethod, (_, call) => this.createStore(call));
+    serve(
+      rpc,
+      protocol.createValuePartitionsMethod,
+      (_, call) => this.createValuePartitions(call),
+      "peers",
+    );
   }
 
   /** Releases the servers that are waiting for changes of topics. */
@@ -220,23 +226,41 @@ export class TopicService {
 
   /** Adds the store's partition to the internal topic, unless it exists. */
   private async createStore(call: Call): Promise<Record<string, never>> {
-    const { leadership, machine, gate: { access } } = this.options;
-    await leadership.barrier(call);
-    access.authorizeAnyKey(call.principal);
-    const { since, act } = protocol.STORE_FEATURE;
+    await this.options.leadership.barrier(call);
+    this.options.gate.access.authorizeAnyKey(call.principal);
+    return await this.extendInternalTopic(
+      call,
+      protocol.STORE_FEATURE,
+      protocol.STORE_PARTITION + 1,
+    );
+  }
+
+  private async createValuePartitions(call: Call): Promise<Record<string, never>> {
+    await this.options.leadership.barrier(call);
+    return await this.extendInternalTopic(
+      call,
+      protocol.LARGE_VALUES,
+      protocol.INTERNAL_PARTITIONS,
+    );
+  }
+
+  /** Gives the internal topic at least the number of partitions that a feature needs. */
+  private async extendInternalTopic(
+    call: Call,
+    { since, act }: { readonly since: number; readonly act: string },
+    partitions: number,
+  ): Promise<Record<string, never>> {
+    const { leadership, machine } = this.options;
     // A new cluster has its final feature level only once it has an id.
     requireClusterId(machine.state, act);
     if (leadership.level < since) throw levelTooLowError(act, since, leadership.level);
     await this.createCoordinatorTopic(call);
-    const [name, partitions] = [protocol.COORDINATOR_TOPIC, protocol.STORE_PARTITION + 1];
-    if (machine.state.topics.get(name)?.partitions.length !== partitions) {
-      await leadership.run(alterTopic, {
-        name,
-        partitions,
-        retentionBytes: null,
-        retentionMs: null,
-      });
-    }
+    const name = protocol.COORDINATOR_TOPIC;
+    const isMissing = () => machine.state.topics.get(name)!.partitions.length < partitions;
+    if (!isMissing()) return {};
+    await leadership.run(alterTopic, { name, partitions, retentionBytes: null, retentionMs: null })
+      // A request for the other feature may have added more partitions meanwhile.
+      .catch((thrown) => isMissing() ? Promise.reject(thrown) : null);
     return {};
   }
 }

@@ -25,8 +25,8 @@ export const betweenFeatureMutants: readonly Mutant[] = [
   {
     name: "wake-signal-exceeds-step-limit",
     file: STEP_TRACKER,
-    find: "this.growth.exceededLimitOf(wake, round) === null;",
-    put: "true;\n      const death = wake && this.refusalOf(wake, round);\n" +
+    find: "this.growth.excessOf(wake, round) === null;",
+    put: "true;\n      const death = wake && this.refusalOf(wake, null, round);\n" +
       "      if (death !== null) return () => death;",
     breaks: "The wake signal makes a job dead that has no room for another step.",
     killers: ["tests/coordinator/workflows/wake_test.ts"],

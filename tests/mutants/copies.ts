@@ -20,7 +20,7 @@ export const copyMutants: readonly Mutant[] = [
   {
     name: "jump-keeps-internal-epochs",
     file: COMMAND,
-    find: "before.epoch + Number(isInternal)",
+    find: "before.epoch + Number(!holdsMessages)",
     put: "before.epoch",
     breaks: "The messages of an older coordinator are dropped as repetitions.",
     killers,

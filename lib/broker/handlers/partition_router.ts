@@ -8,7 +8,7 @@ import type { Call, RpcServer } from "../../consensus/net/rpc.ts";
 import type { Access } from "../../protocol/access/access.ts";
 import type { PartitionRequest } from "../../client/connection/access.ts";
 import { serve } from "../../protocol/calls.ts";
-import type { Method } from "../../protocol/mod.ts";
+import { internalTopicError, type Method } from "../../protocol/mod.ts";
 import type { Permission } from "../../protocol/users.ts";
 import type { ServedReplica } from "../../partition/replica/served_replica.ts";
 import type { ReplicaClass, ReplicaLookup } from "../replicas/replica_lookup.ts";
@@ -31,7 +31,35 @@ export class PartitionRouter {
     permission: Permission,
     run: (partition: ServedPartition, request: Request, call: Call) => Promise<Reply>,
   ): void {
-    this.handleIn(ServedPartition, method, permission, run);
+    this.handleIn(ServedPartition, method, permission, (partition, request, call) => {
+      if (partition.holdsValues) throw internalTopicError();
+      return run(partition, request, call);
+    });
+  }
+
+  /** Registers the handler of a method that addresses a value partition. Only servers may call it. */
+  handleForValues<Request extends PartitionRequest, Reply>(
+    method: Method<Request, Reply>,
+    run: (partition: ServedPartition, request: Request) => Promise<Reply>,
+  ): void {
+    serve(this.rpc, method, async (request) => {
+      const partition = this.replicas.requireReplica(
+        request.raftGroupId,
+        request.epoch,
+        ServedPartition,
+      );
+      if (!partition.holdsValues) {
+        throw new TrilogError(
+          "invalid_argument",
+          `Cannot use ${partition.label}: it holds no values`,
+        );
+      }
+      try {
+        return await run(partition, request);
+      } catch (thrown) {
+        throw this.quarantineIfCorrupt(partition, thrown);
+      }
+    }, "peers");
   }
 
   /** Does the same as {@link handle} for the replicas of the class `kind`. */

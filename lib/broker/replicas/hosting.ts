@@ -47,6 +47,8 @@ import {
   COORDINATOR_TOPIC,
   type HeartbeatBrokerRequest,
   isStorePartition,
+  isValuePartition,
+  LARGE_VALUES,
   STORE_FEATURE,
 } from "../../protocol/mod.ts";
 import {
@@ -57,7 +59,7 @@ import {
   writeReplicaManifest,
 } from "./replica_manifest.ts";
 import { ignoringError, ReplicaFiles, type ReplicaFilesOptions } from "./replica_files.ts";
-import { isCoordinatorPartition, type ReplicaStartOptions, startReplica } from "./replica_start.ts";
+import { isInternalPartition, type ReplicaStartOptions, startReplica } from "./replica_start.ts";
 import { type HostedReplica, ServedPartition } from "../served_partition.ts";
 import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 import type { PartitionIdentity, ServedReplica } from "../../partition/replica/served_replica.ts";
@@ -496,8 +498,11 @@ export class Hosting {
       replica: this.options.identity.replicaId,
     } as const;
     // An earlier build would open the store as a coordinator partition, so it must refuse this disk.
-    if (isStorePartition(manifest) && isCoordinatorPartition(manifest, this.options)) {
+    if (isStorePartition(manifest) && isInternalPartition(manifest, this.options)) {
       this.options.identity.raiseLevel(STORE_FEATURE.since);
+    }
+    if (isValuePartition(manifest) && isInternalPartition(manifest, this.options)) {
+      this.options.identity.raiseLevel(LARGE_VALUES.since);
     }
     if (manifest.firstOffset > 0) this.options.identity.raiseLevel(OFFSET_RANGES_LEVEL);
     if (manifest.holdsIds) this.options.identity.raiseLevel(WORKFLOWS_LEVEL);
@@ -527,7 +532,8 @@ export class Hosting {
 
   /** Returns whether a partition stores messages rather than the state of groups or of the store. */
   holdsMessages(partition: PartitionIdentity): boolean {
-    return isCoordinatorPartition(partition, this.options) === false;
+    const isInternal = isInternalPartition(partition, this.options);
+    return isInternal === false || (isInternal === true && isValuePartition(partition));
   }
 
   /**
@@ -636,7 +642,7 @@ export class Hosting {
     // Whether this replica holds messages or coordinator state depends on the cluster's feature
     // level. If that level is still unknown, the replica is opened when the first assignments
     // arrive.
-    if (isCoordinatorPartition(hosted.manifest, this.options) === null) return;
+    if (isInternalPartition(hosted.manifest, this.options) === null) return;
     let store: LogStore | null = null;
     try {
       store = this.files.openStore(hosted.directory, raftGroupName(hosted.manifest));

@@ -17,7 +17,7 @@ import { GroupMachine } from "../../coordinator/machine.ts";
 import { isCoordinatorSnapshot, requireKnownSnapshot } from "../../coordinator/snapshot_format.ts";
 import { NewMessages } from "../../partition/new_messages.ts";
 import { PartitionMachine } from "../../partition/machine.ts";
-import { COORDINATOR_TOPIC, isStorePartition } from "../../protocol/mod.ts";
+import { COORDINATOR_TOPIC, isStorePartition, isValuePartition } from "../../protocol/mod.ts";
 import { raftGroupName, type ReplicaManifest } from "./replica_manifest.ts";
 import {
   type BrokerSpace,
@@ -74,12 +74,12 @@ export interface ReplicaStartOptions {
 }
 
 /**
- * Returns whether a replica belongs to a coordinator partition, or null while that is unknown. At
+ * Returns whether a replica belongs to the internal topic, or null while that is unknown. At
  * feature level 1 the internal topic of the coordinator partitions does not exist yet, so a topic
  * with that name was created by a user. The cluster stays at feature level 1 for as long as such a
  * topic exists.
  */
-export function isCoordinatorPartition(
+export function isInternalPartition(
   { topic }: Pick<ReplicaManifest, "topic">,
   { clusterLevel = () => COORDINATOR_LEVEL }: ReplicaStartOptions,
 ): boolean | null {
@@ -125,7 +125,10 @@ function startOfItsKind(
   store: LogStore,
   options: ReplicaStartOptions,
 ): ServedReplica {
-  if (!isCoordinatorPartition(manifest, options)) return startPartition(manifest, store, options);
+  const isInternal = isInternalPartition(manifest, options) ?? false;
+  if (!isInternal || isValuePartition(manifest)) {
+    return startPartition(manifest, store, options, isInternal);
+  }
   const { limits = DEFAULT_LIMITS, marks } = options;
   const earlyCheckpoints = { minLogBytes: limits.checkpointLogBytes };
   if (isStorePartition(manifest)) {
@@ -182,6 +185,7 @@ function startPartition(
   manifest: ReplicaManifest,
   store: LogStore,
   options: ReplicaStartOptions,
+  holdsValues: boolean,
 ): ServedPartition {
   const machine = new PartitionMachine(options.limits);
   machine.newMessages = new NewMessages(options.clock);
@@ -196,8 +200,9 @@ function startPartition(
   const partition = new ServedPartition(manifest, machine, replica, options.clock);
   partition.compaction = () =>
     options.assignments.replica(manifest.raftGroupId)?.compaction ?? null;
+  partition.holdsValues = holdsValues;
   partition.isUntilDone = () =>
-    options.assignments.replica(manifest.raftGroupId)?.untilDone ?? false;
+    holdsValues || (options.assignments.replica(manifest.raftGroupId)?.untilDone ?? false);
   let { holdsIds } = manifest;
   partition.holdsIds = () =>
     holdsIds = options.assignments.replica(manifest.raftGroupId)?.holdsIds ?? holdsIds;

@@ -6,6 +6,7 @@
 import { OPEN_JOB_COMPACTION_LEVEL } from "../../base/levels.ts";
 import {
   COORDINATOR_PARTITIONS,
+  coordinatorOfValues,
   finishedOffsetMethod,
   finishedRangesMethod,
 } from "../../protocol/mod.ts";
@@ -38,15 +39,15 @@ export class FinishedOffsets {
     // feature level. The requests are therefore sent as soon as the coordinators are ready.
     if (!usesCoordinators(partition) && !this.coordinators.isReady) return null;
     const request = { partitionRef: partitionRefOf(partition) };
+    // The answer about a value partition holds only for the chunks that it had before the request.
+    const end = partition.holdsValues ? partition.machine.endOffset : Infinity;
     const responses = await Promise.all(
-      Array.from(
-        { length: COORDINATOR_PARTITIONS },
-        (_, coordinatorPartition) =>
-          this.coordinators.call(coordinatorPartition, finishedOffsetMethod, request),
+      coordinatorsOf(partition).map((at) =>
+        this.coordinators.call(at, finishedOffsetMethod, request)
       ),
     );
     const offsets = responses.map(({ offset }) => offset).filter((offset) => offset !== null);
-    return offsets.length === 0 ? null : Math.min(...offsets);
+    return offsets.length === 0 ? null : Math.min(end, ...offsets);
   }
 
   /**
@@ -74,9 +75,14 @@ export class FinishedOffsets {
         from = next;
       }
     };
-    const requests = Array.from({ length: COORDINATOR_PARTITIONS }, (_, at) => collectFrom(at));
-    const responses = (await Promise.all(requests)).flat();
+    const responses = (await Promise.all(coordinatorsOf(partition).map(collectFrom))).flat();
     if (responses.length === 0) return null;
     return { finished: responses.reduce((common, next) => common.intersection(next)), pages };
   }
+}
+
+/** Returns the coordinator partitions that may need the messages of a partition. */
+function coordinatorsOf({ holdsValues, partition }: ServedPartition): number[] {
+  if (holdsValues) return [coordinatorOfValues(partition)];
+  return Array.from({ length: COORDINATOR_PARTITIONS }, (_, at) => at);
 }

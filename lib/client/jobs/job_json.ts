@@ -48,6 +48,17 @@ export function parsedJson(text: string | null, options?: ValueOptions): unknown
   return text === null ? undefined : readJson(text, options);
 }
 
+/** Returns a text that no server has checked, or null unless it is JSON within the limits. */
+export function validJson(text: string | null, maxBytes: number): string | null {
+  if (text === null || exceededLimitOf(text, maxBytes) !== null) return null;
+  try {
+    JSON.parse(text);
+    return text;
+  } catch {
+    return null;
+  }
+}
+
 /** Returns the input in a job's message, or `undefined` if the message is absent or is not JSON. */
 export function inputOf(value: Uint8Array | null, options: ValueOptions): unknown {
   try {

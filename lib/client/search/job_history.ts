@@ -8,7 +8,6 @@ import { toTrilogError } from "../../base/errors.ts";
 import type { DetailsState, EntryStep } from "../../protocol/jobs/job_history.ts";
 import {
   describeWorkMethod,
-  exceededLimitOf,
   getJobMethod,
   MAX_RESULT_BYTES,
   MAX_STEP_VALUE_BYTES,
@@ -16,7 +15,7 @@ import {
   type WorkSettings,
 } from "../../protocol/mod.ts";
 import { callCoordinatorOf } from "../connection/coordinators.ts";
-import { parsedJson } from "../jobs/job_json.ts";
+import { parsedJson, validJson } from "../jobs/job_json.ts";
 import type { JobTarget } from "../jobs/job_status_reader.ts";
 import { readJobLines } from "../logs/log_reader.ts";
 import type { JobLogLine } from "../logs/log_types.ts";
@@ -141,23 +140,15 @@ function withValidValues(step: EntryStep): WireTimeline["steps"][number] {
   return {
     ...step,
     error: step.error ?? null,
+    largeValue: null,
     value: validJson(step.value, MAX_STEP_VALUE_BYTES),
     signals: step.kind === "signal" ? step.signals ?? [] : step.signals,
     children: step.children?.map((child) => ({
       ...child,
-      ending: child.ending && { ...child.ending, value: validJson(child.ending.value) },
+      ending: child.ending &&
+        { ...child.ending, value: validJson(child.ending.value, MAX_RESULT_BYTES) },
     })) ?? null,
   };
-}
-
-function validJson(text: string | null, maxBytes = MAX_RESULT_BYTES): string | null {
-  if (text === null || exceededLimitOf(text, maxBytes) !== null) return null;
-  try {
-    JSON.parse(text);
-    return text;
-  } catch {
-    return null;
-  }
 }
 
 export function publicHistoryOf<Input, Result>(

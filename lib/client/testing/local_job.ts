@@ -209,9 +209,10 @@ export class LocalJob {
       error: null,
       failure: error,
       isCancelling: false,
+      largeValue: null,
     };
     this.record.lifetimeBytes = this.lifetime.bytes;
-    const exceeded = kind === "restart" ? null : this.record.exceededLimitOf(name, value) ??
+    const exceeded = kind === "restart" ? null : this.record.exceededLimitOf(call) ??
       this.lifetime.addEndMessages(call.endMessages ?? []);
     if (exceeded !== null) {
       const message = `Cannot store step ${visible(name)}: ${exceeded}`;

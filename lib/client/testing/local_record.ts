@@ -15,12 +15,15 @@ import {
   stepErrorJson,
   type StepKind,
 } from "../../protocol/jobs/job_steps.ts";
+import { MAX_JOB_VALUES_BYTES, MAX_UNMOVED_VALUE_BYTES } from "../../protocol/jobs/large_values.ts";
+import type { StepCall } from "../workflows/step_host.ts";
 
 export const OWN_CURSORS: readonly string[] = [DEFAULTS_CURSOR, FAILURES_CURSOR];
 
 interface StoredEntry {
   readonly kind: StepKind;
   readonly value: string | null;
+  readonly bytes: number;
   readonly error: StepFailure | null;
 }
 
@@ -65,7 +68,7 @@ export class LocalRecord {
   }
 
   set(name: string, kind: StepKind, value: string | null, error: StepFailure | null = null): void {
-    this.ended.set(name, { kind, value, error });
+    this.ended.set(name, { kind, value, error, bytes: utf8Length(value ?? "") });
   }
 
   clear(): void {
@@ -80,27 +83,43 @@ export class LocalRecord {
   }
 
   /** Returns the limit that a step would exceed, or null. A server also counts some overhead. */
-  exceededLimitOf(name: string, value: string | null): string | null {
+  exceededLimitOf({ kind, name, value }: Pick<StepCall, "kind" | "name" | "value">): string | null {
     if (!this.ended.has(name) && this.ended.size >= MAX_STEPS) {
       return `a job has at most ${groupedNumber(MAX_STEPS)} steps`;
     }
-    if (this.bytesWithout(name) + utf8Length(value ?? "") <= MAX_RECORD_BYTES) return null;
-    return `the steps of a job have at most ${groupedNumber(MAX_RECORD_BYTES)} bytes`;
+    const sizes = [...this.ended].filter(([other, step]) => other !== name && step.kind === "step")
+      .map(([, step]) => step.bytes);
+    const bytes = utf8Length(value ?? "");
+    if (kind === "step") sizes.push(bytes);
+    if (sizes.reduce((sum, size) => sum + size, 0) > MAX_JOB_VALUES_BYTES) {
+      return `the steps of a job have at most ${groupedNumber(MAX_JOB_VALUES_BYTES)} bytes`;
+    }
+    const ownBytes = kind === "step" ? Math.min(bytes, MAX_UNMOVED_VALUE_BYTES) : bytes;
+    if (this.bytesWithout(name, MAX_UNMOVED_VALUE_BYTES) + ownBytes <= MAX_RECORD_BYTES) {
+      return null;
+    }
+    const limit = `at most ${groupedNumber(MAX_RECORD_BYTES)} bytes`;
+    return `the cursors, waits, children and step names of a job have ${limit}`;
   }
 
   /** Counts the result or the error of a child, or returns false if a server would omit it. */
   reserveForChild(text: string): boolean {
     const bytes = utf8Length(text);
-    const room = MAX_RECORD_BYTES * (1 - RESERVED_SHARE) - this.bytesWithout(null);
+    // A server moves the values of steps to the disk only once they have filled the record.
+    const isMoved = this.bytesWithout(null, Infinity) > MAX_RECORD_BYTES;
+    const usedBytes = this.bytesWithout(null, isMoved ? MAX_UNMOVED_VALUE_BYTES : Infinity);
+    const room = MAX_RECORD_BYTES * (1 - RESERVED_SHARE) - usedBytes;
     if (bytes > Math.max(0, room)) return false;
     this.bytesOfChildren += bytes;
     return true;
   }
 
-  private bytesWithout(name: string | null): number {
+  /** Returns the size of the record, in which the value of a step takes at most `maxStepBytes`. */
+  private bytesWithout(name: string | null, maxStepBytes: number): number {
     let bytes = this.bytesOfChildren + this.lifetimeBytes;
     for (const [other, step] of this.ended) {
-      if (other !== name && step.kind !== "children") bytes += utf8Length(step.value ?? "");
+      if (other === name || step.kind === "children") continue;
+      bytes += step.kind === "step" ? Math.min(step.bytes, maxStepBytes) : step.bytes;
     }
     return bytes;
   }

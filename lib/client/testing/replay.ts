@@ -75,7 +75,15 @@ export async function replayRecord(queue: LocalQueue, record: RecordToReplay): P
 }
 
 function echoOf({ value }: StepCall): StepResponse {
-  return { status: "stored", value, attempt: 1, error: null, failure: null, isCancelling: false };
+  return {
+    status: "stored",
+    value,
+    attempt: 1,
+    error: null,
+    failure: null,
+    isCancelling: false,
+    largeValue: null,
+  };
 }
 
 /** A handler that has compensated for a stored failure usually throws it again, which is no fault. */

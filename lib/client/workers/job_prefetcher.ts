@@ -49,7 +49,9 @@ import type { StepCall } from "../workflows/step_host.ts";
 import { type StepClock, withSharedTurns } from "../workflows/step_order.ts";
 import { RunningJobs } from "./running_jobs.ts";
 import { printWarning } from "../system_stderr.ts";
-import { StepSender } from "../workflows/step_sender.ts";
+import { lostValueError } from "../workflows/value_transfers.ts";
+import { WorkerSteps } from "./worker_steps.ts";
+import { awaitingRepair, PermanentError } from "./job_errors.ts";
 import { versionOf, type WorkAccess, type WorkOptions } from "./work_options.ts";
 import { FairPrefetch } from "./fair_prefetch.ts";
 import { LeaseDeadlines } from "./lease_deadlines.ts";
@@ -131,7 +133,7 @@ export class JobPrefetcher {
   private readonly leasedJobs = new Set<WorkJob>();
   private readonly runningJobs: RunningJobs;
   private readonly deadlines: LeaseDeadlines | null;
-  private readonly stepSender: StepSender;
+  private readonly steps: WorkerSteps;
   private readonly stepClock: StepClock;
   private readonly progress = new JobProgress();
   private readonly logs: WorkerLogs;
@@ -174,6 +176,7 @@ export class JobPrefetcher {
   private leaseMs = 30_000;
   private timeoutMs = 0;
   private mayPrefetch = true;
+  private storesLargeValues = false;
   /** Whether the coordinator has responded at least once. */
   isConnected = false;
 
@@ -189,7 +192,7 @@ export class JobPrefetcher {
     this.clock = access.clock;
     this.coordinatorPartition = coordinatorPartitionOf(options.group);
     this.runningJobs = new RunningJobs(access.clock);
-    this.stepSender = new StepSender(access, options.group);
+    this.steps = new WorkerSteps(access, options.group);
     this.stepClock = withSharedTurns(access.clock);
     this.logs = new WorkerLogs(access, options.group);
     this.id = access.newRequestId();
@@ -242,39 +245,97 @@ export class JobPrefetcher {
       jobs = await jobs;
       startedMs = this.clock.monotonicMs();
     }
-    return jobs.map((delivered) => {
-      const job: Job = new Job(delivered, this.context, (report) => {
-        this.runningJobs.remove(delivered);
-        this.progress.remove(delivered);
-        return this.reportOutcome(delivered, report, startedMs, job);
-      }, (value) => {
-        if (this.leasedJobs.has(delivered)) this.progress.set(delivered, value);
-      }, this.logs);
-      this.runningJobs.add(delivered, job, this.timeoutMs);
-      if (delivered.steps !== null) job.steps = this.stepsOf(delivered, job);
-      return job;
-    });
+    if (!jobs.some(({ largeValues }) => largeValues)) {
+      return jobs.map((delivered) => this.start(delivered, this.newJob(delivered, startedMs)));
+    }
+    const loaded = await Promise.all(jobs.map((delivered) => this.load(delivered, startedMs)));
+    const started = loaded.flatMap((start) => start?.() ?? []);
+    return started.length > 0 ? started : await this.next(maxJobs);
   }
 
-  private stepsOf(delivered: WorkJob, job: Job): JobSteps {
-    return new JobSteps({
-      clock: this.stepClock,
-      values: this.context.values,
-      job,
-      isInWait: delivered.isInWait,
-      interruptedAfter: delivered.interruptedAfter,
-      versioned: delivered.versioned,
-      workerVersion: versionOf(this.options),
-      store: (call) => this.storeStep(delivered, job, call),
-      warn: this.access.warn ?? printWarning,
-    }, delivered.steps!);
+  private newJob(delivered: WorkJob, startedMs: number): Job {
+    const job: Job = new Job(delivered, this.context, (report) => {
+      this.runningJobs.remove(delivered);
+      this.progress.remove(delivered);
+      return this.reportOutcome(delivered, report, startedMs, job);
+    }, (value) => {
+      if (this.leasedJobs.has(delivered)) this.progress.set(delivered, value);
+    }, this.logs);
+    return job;
+  }
+
+  private start(delivered: WorkJob, job: Job, largeValues?: ReadonlyMap<string, string>): Job {
+    if (delivered.steps !== null) job.steps = this.stepsOf(delivered, job, largeValues);
+    this.runningJobs.add(delivered, job, this.timeoutMs);
+    return job;
+  }
+
+  /**
+   * Reads the large values of a job, and returns a function that starts it. A job whose values cannot
+   * be read never reaches its handler, which would run their steps again.
+   */
+  private async load(delivered: WorkJob, startedMs: number): Promise<(() => Job | null) | null> {
+    const job = this.newJob(delivered, startedMs);
+    if (!delivered.largeValues) return () => this.start(delivered, job);
+    const isAbandoned = () =>
+      this.isStopped || this.failure !== null || !this.leasedJobs.has(delivered);
+    const read = await this.steps.readValues(delivered, isAbandoned).catch((thrown) => {
+      if (isCausedByClosedClient(thrown)) this.endWithClient();
+      else this.fail(thrown);
+    });
+    const reject = (reason: string) => {
+      (this.access.warn ?? printWarning)(`Job ${job.address} is dead. ${reason}`);
+      const error = awaitingRepair(new PermanentError(reason));
+      job.reject({ error }).catch(ignoreBecause("the worker handles a failed report"));
+      return null;
+    };
+    if (read?.stop?.status === "lost") return reject(lostValueError(read.stop.name).message);
+    if (!read || read.stop !== null || isAbandoned()) {
+      this.release(delivered);
+      return null;
+    }
+    return () => {
+      try {
+        return this.start(delivered, job, read.texts);
+      } catch (thrown) {
+        // A coordinator never sees a large value whole, so only a worker can find that it is no JSON.
+        return reject(
+          `Cannot read the values of the job's steps: ${toTrilogError(thrown).message}`,
+        );
+      }
+    };
+  }
+
+  private stepsOf(
+    delivered: WorkJob,
+    job: Job,
+    largeValues?: ReadonlyMap<string, string>,
+  ): JobSteps {
+    return new JobSteps(
+      {
+        clock: this.stepClock,
+        values: this.context.values,
+        job,
+        isInWait: delivered.isInWait,
+        interruptedAfter: delivered.interruptedAfter,
+        versioned: delivered.versioned,
+        workerVersion: versionOf(this.options),
+        storesLargeValues: this.storesLargeValues,
+        store: (call) => this.storeStep(delivered, job, call),
+        warn: this.access.warn ?? printWarning,
+      },
+      delivered.steps!,
+      largeValues,
+    );
   }
 
   private async storeStep(delivered: WorkJob, job: Job, call: StepCall): Promise<StepResponse> {
     const { sharePartition, offset, delivery } = delivered;
-    const request = { ...call, sharePartition, offset, delivery };
-    const response = await this.stepSender.store(
+    const knowsLargeValues = this.storesLargeValues;
+    const request = { ...call, sharePartition, offset, delivery, knowsLargeValues };
+    const response = await this.steps.store(
       request,
+      job,
       () => this.failure !== null || job.isGivenUp,
     );
     const { status, attempt } = response;
@@ -570,6 +631,7 @@ export class JobPrefetcher {
       knowsSteps: true,
       acceptsEarly: true,
       knowsFailures: true,
+      knowsLargeValues: true,
       version: versionOf(this.options),
       // Request jobs from all partitions, starting at the first message.
       topics,
@@ -653,6 +715,8 @@ export class JobPrefetcher {
     if (response.warning) this.logWarning(response.warning);
     this.isConnected = true;
     this.leaseMs = leaseMs;
+    this.steps.adoptLease(leaseMs);
+    this.storesLargeValues = response.storesLargeValues;
     this.timeoutMs = timeoutMs;
     this.mayPrefetch = mayPrefetch;
     this.fairPrefetch = response.isFair ? this.fairPrefetch ?? new FairPrefetch() : null;

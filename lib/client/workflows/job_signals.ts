@@ -7,6 +7,7 @@ import { groupNoun } from "../../protocol/nouns.ts";
 import {
   COORDINATOR_TOPIC,
   jobTimelineMethod,
+  largeValuesIn,
   noSuchWorkGroup,
   type PinnedAddress,
   problemOfSignalId,
@@ -24,11 +25,16 @@ import {
 } from "../connection/coordinators.ts";
 import { refusalAfterLostAttempt } from "../connection/unknown_outcomes.ts";
 import { formatJobAddress } from "../../protocol/jobs/job_address.ts";
-import type { JsonReader } from "../jobs/job_json.ts";
+import { type JsonReader, validJson } from "../jobs/job_json.ts";
 import type { JobTarget } from "../jobs/job_status_reader.ts";
 import type { JobTimeline, TimelineChild } from "./step_types.ts";
+import { lostValueError, ValueTransfers } from "./value_transfers.ts";
 
 type Access = Pick<PartitionRequests, "partitionRequest">;
+type Timeline = Omit<WireTimeline, "next">;
+
+/** A timeline includes the newest large values that fit into this size. */
+const SHOWN_VALUE_BYTES = 1024 * 1024;
 
 /** The timeout allows for a change of the coordinator's leader. */
 const REQUEST_TIMEOUT_MS = 15_000;
@@ -88,12 +94,37 @@ export async function sendSignal(
   throw isLost && (address === null || isLate) ? refusalAfterLostAttempt(refusal) : refusal;
 }
 
-/** Returns all pages of a job's timeline, with its values as JSON text. */
+/**
+ * Returns a job's timeline, with its values as JSON text. A step keeps its `largeValue` if that has
+ * been omitted. With `needsAllValues`, none is, and the read fails if one is missing.
+ */
 export async function readTimeline(
+  access: Access & Pick<PartitionRequests, "clock">,
+  group: string,
+  address: PinnedAddress,
+  needsAllValues = false,
+): Promise<Timeline> {
+  const timeline = await readPages(access, group, address);
+  let roomBytes = needsAllValues ? Infinity : SHOWN_VALUE_BYTES;
+  const shown = (largeValuesIn(timeline.steps) ?? []).reverse()
+    .filter(({ bytes }) => bytes <= roomBytes && (roomBytes -= bytes) >= 0).reverse();
+  if (shown.length === 0) return timeline;
+  const { texts, stop } = await new ValueTransfers(access, group).read({ job: address }, shown);
+  if (needsAllValues && stop?.status === "lost") throw lostValueError(stop.name);
+  // The job has ended or restarted during the read.
+  if (needsAllValues && stop !== null) return await readTimeline(access, group, address, true);
+  const steps = timeline.steps.map((step) => {
+    const value = validJson(texts.get(step.name) ?? null, Infinity);
+    return value === null ? step : { ...step, value, largeValue: null };
+  });
+  return { ...timeline, steps };
+}
+
+async function readPages(
   access: Access,
   group: string,
   { topic, partition, offset, raftGroupId }: PinnedAddress,
-): Promise<Omit<WireTimeline, "next">> {
+): Promise<Timeline> {
   const address = { topic, partition, offset, raftGroupId };
   const steps = [];
   let lifetime: ShownLifetime | null = null;
@@ -131,14 +162,15 @@ function publicChildOf(
 }
 
 export function publicTimelineOf(
-  { parent, steps, signals, lifetime }: Omit<WireTimeline, "next">,
+  { parent, steps, signals, lifetime }: Timeline,
   parse: JsonReader,
 ): JobTimeline {
   return {
     parent: parent && { group: parent.group, address: formatJobAddress(parent) },
-    steps: steps.map(({ error, ...step }) => ({
+    steps: steps.map(({ error, largeValue, ...step }) => ({
       ...step,
       ...error && { error },
+      ...largeValue && { omittedBytes: largeValue.bytes },
       value: parse(step.value),
       signals: step.signals ?? [],
       children: step.children?.map((child) => publicChildOf(child, parse)) ?? [],

@@ -45,9 +45,16 @@ export class JobSteps {
   private readonly waived: string[] = [];
   private callCount = 0;
 
-  /** `delivered` is the JSON text of the steps that have ended. */
-  constructor(host: StepHost, delivered: string) {
-    const steps = parsedJson(delivered, host.values) as DeliveredStep[];
+  /**
+   * `delivered` is the JSON text of the steps that have ended. `largeValues` has the JSON text of the
+   * values that it omits, by the names of their steps.
+   */
+  constructor(host: StepHost, delivered: string, largeValues?: ReadonlyMap<string, string>) {
+    const listed = parsedJson(delivered, host.values) as DeliveredStep[];
+    const steps = largeValues === undefined ? listed : listed.map((step) => {
+      const text = largeValues.get(step.name);
+      return text === undefined ? step : { ...step, value: parsedJson(text, host.values) };
+    });
     const state = this.state = new RunState(host, steps);
     this.steps = new StepCalls(state);
     this.cursors = new CursorCalls(state);

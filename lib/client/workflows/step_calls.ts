@@ -9,7 +9,7 @@ import type { RaceWatch } from "./race_watch.ts";
 import { endedError, type RunState, type Task } from "./run_state.ts";
 import { stepArgument } from "./step_argument.ts";
 import { invalidCall } from "./step_names.ts";
-import { storable } from "./step_requests.ts";
+import { storableResult } from "./step_requests.ts";
 import { StepTry } from "./step_try.ts";
 import type {
   Destination,
@@ -177,7 +177,7 @@ export class StepCalls {
         task.race = null;
         if (scopes.mayAnyStepHaveGivenUp) await state.nextTurn();
         if (scopes.requeueOf(own) !== null) throw endedError();
-        const value = storable(host, result, `step ${visible(name)}`);
+        const value = storableResult(host, result, `step ${visible(name)}`);
         // The branch of a loser has no reason to fail, now that its job is done.
         if (state.isOver && state.phase === "returned") return parsedJson(value, host.values);
         const runMs = Math.round(clock.monotonicMs() - startedMs);

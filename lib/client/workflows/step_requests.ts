@@ -8,6 +8,8 @@ import { jsonOf, parsedJson } from "../jobs/job_json.ts";
 import { awaitingRepair, PermanentError } from "../workers/job_errors.ts";
 import type { StepCall, StepHost } from "./step_host.ts";
 import { MAX_STEP_VALUE_BYTES } from "../../protocol/jobs/job_versions.ts";
+import { MAX_LARGE_VALUE_BYTES } from "../../protocol/jobs/large_values.ts";
+import { LARGE_VALUES_LEVEL } from "../../base/levels.ts";
 
 export type Call = Partial<StepCall> & Pick<StepCall, "kind" | "name">;
 
@@ -27,6 +29,8 @@ export const NO_FIELDS: Omit<StepCall, "kind" | "name"> = {
   version: 0,
   endMessages: null,
   refuseLate: false,
+  knowsLargeValues: false,
+  upload: null,
 };
 
 /** A handler's `catch` would swallow an exception, so a wait that ends the run never settles. */
@@ -48,6 +52,25 @@ export function storable(host: StepHost, value: unknown, owner: string): string 
     return jsonOf(value, owner, MAX_STEP_VALUE_BYTES, host.values);
   } catch (thrown) {
     throw fatal(host, toTrilogError(thrown).message);
+  }
+}
+
+/** Like {@link storable}, for the value of a step, which may be larger. */
+export function storableResult(host: StepHost, value: unknown, owner: string): string | null {
+  const { storesLargeValues = true, values } = host;
+  try {
+    return jsonOf(
+      value,
+      owner,
+      storesLargeValues ? MAX_LARGE_VALUE_BYTES : MAX_STEP_VALUE_BYTES,
+      values,
+    );
+  } catch (thrown) {
+    const { code, message } = toTrilogError(thrown);
+    const advice =
+      `. From feature level ${LARGE_VALUES_LEVEL} on, the limit is ${MAX_LARGE_VALUE_BYTES} bytes`;
+    const isOfLevel = !storesLargeValues && code === "value_too_large";
+    throw fatal(host, isOfLevel ? message + advice : message);
   }
 }
 

@@ -1,7 +1,7 @@
 /** This module sends the steps of a worker's jobs to their coordinator, in batches and in order. */
 
 import { sleep } from "../../base/time/clock.ts";
-import { isCausedByClosedClient, toTrilogError } from "../../base/errors.ts";
+import { toTrilogError } from "../../base/errors.ts";
 import {
   bytesOfAllSent,
   type StepRequest,
@@ -10,6 +10,7 @@ import {
 } from "../../protocol/mod.ts";
 import type { PartitionRequests } from "../connection/access.ts";
 import { callCoordinatorOf } from "../connection/coordinators.ts";
+import { isTransient } from "./value_transfers.ts";
 
 interface PendingStep {
   readonly request: StepRequest;
@@ -26,13 +27,14 @@ const TRANSIENT_CODES: ReadonlySet<unknown> = new Set(["unavailable", "disk_full
 /** With this overhead, a request stays within the size and the number of values of a frame. */
 const REQUEST_BYTES = 256 * 1024;
 const STEP_OVERHEAD_BYTES = 128;
-const FENCED: StepResponse = {
+export const FENCED: StepResponse = {
   status: "fenced",
   value: null,
   attempt: 0,
   error: null,
   failure: null,
   isCancelling: false,
+  largeValue: null,
 };
 
 export class StepSender {
@@ -102,10 +104,7 @@ export class StepSender {
         remaining = remaining.slice(response.steps.length);
       } catch (thrown) {
         const error = toTrilogError(thrown);
-        const isTransient = error.retryable || error.code === "unavailable";
-        if (isCausedByClosedClient(error) || !isTransient) {
-          return remaining.forEach(({ reject }) => reject(error));
-        }
+        if (!isTransient(error)) return remaining.forEach(({ reject }) => reject(error));
         await sleep(access.clock, RETRY_DELAY_MS);
       }
     }

@@ -207,6 +207,11 @@ export interface TimelineStep {
   readonly kind: "step" | "cursor" | "sleep" | "signal" | "children";
   /** The value of a step, a cursor or a consumed signal. */
   readonly value: unknown;
+  /**
+   * The size of the JSON of a value that has been omitted. A timeline has only the newest large values
+   * that fit into 1 MiB.
+   */
+  readonly omittedBytes?: number;
   /** The time at which the function or the wait began. */
   readonly startedAtMs: number;
   /** The time at which the value was stored or the wait ended. It is null during a wait. */

@@ -40,7 +40,7 @@ async function readRecord(
   group: string,
   address: PinnedAddress,
 ): Promise<StoredRecord> {
-  const timeline = await readTimeline(client, group, address);
+  const timeline = await readTimeline(client, group, address, true);
   const { steps, lifetime } = timeline;
   const { highestVersion = 0, restarts = 0, state = null } = lifetime ?? {};
   return {

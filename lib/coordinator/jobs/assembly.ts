@@ -30,7 +30,7 @@ import type { ScanBudget } from "./dispatch/scan_budget.ts";
 import { SecondLevelSupply } from "./compat/second_level_supply.ts";
 import { type CoordinatorLeadership } from "../leadership.ts";
 import type { SharePartition } from "./table/work_group.ts";
-import { ResultTracker } from "./results/result_tracker.ts";
+import { EMPTY_WORK, ResultTracker } from "./results/result_tracker.ts";
 import { OutboxPauses } from "../workflows/outbox/outbox_pauses.ts";
 import { OutboxSender, type OutboxTransport } from "../workflows/outbox/outbox_sender.ts";
 import { RestoreWatcher } from "../workflows/outbox/restore_watcher.ts";
@@ -46,11 +46,15 @@ import { WorkerReports } from "./requests/worker_reports.ts";
 import { RateHandover } from "./limits/rate_handover.ts";
 import { TableBounds } from "./limits/table_bounds.ts";
 import { CheckTimer } from "./check_timer.ts";
+import type { ValueHolds } from "../workflows/values/value_holds.ts";
+import type { ValueTransport } from "../workflows/values/value_transport.ts";
 
 export interface AssemblyOptions extends CoordinatorLeadership {
   readonly messages: MessageSource;
   readonly transport: OutboxTransport;
   readonly historyTransport: HistoryTransport;
+  readonly valueTransport: ValueTransport;
+  readonly valueHolds: ValueHolds;
   readonly scanBudget: ScanBudget;
   /** Returns the feature level of the coordinator partition. */
   readonly level: () => number;
@@ -114,7 +118,7 @@ export abstract class CoordinatorAssembly<Options extends AssemblyOptions> {
 
   constructor(protected readonly options: Options) {
     const { clock, logger, machine, leaderLimits, logTimeMs, time, level } = options;
-    const { backdatedCommands, isOver } = options;
+    const { backdatedCommands } = options;
     const { workers } = this;
     const schedule = () => this.schedule();
     const onUnresponsive = (worker: Worker) => this.queues.dismissRequestsOf(worker);
@@ -126,16 +130,7 @@ export abstract class CoordinatorAssembly<Options extends AssemblyOptions> {
     this.backdated = new BackdatedDueTimes({ logger, machine, time, level, backdatedCommands });
     this.bounds = new TableBounds({ machine, leaderLimits, level }, () => this.writeEmptyEntry());
     const results = this.results = this.newResultTracker();
-    this.steps = new StepTracker({
-      clock,
-      machine,
-      leaderLimits,
-      isOver,
-      time,
-      level,
-      workers,
-      schedule,
-    });
+    this.steps = this.newStepTracker();
     this.pauses = this.newOutboxPauses();
     this.outbox = this.newOutboxSender();
     this.restores = this.newRestoreWatcher();
@@ -194,6 +189,7 @@ export abstract class CoordinatorAssembly<Options extends AssemblyOptions> {
       new ChildChecks({ clock, logger, machine, isOver, logTimeMs, transport }),
       this.sqs,
       this.steps.writes,
+      this.steps.values,
       this.results,
       this.bounds,
       this.leaseExpiry,
@@ -257,6 +253,24 @@ export abstract class CoordinatorAssembly<Options extends AssemblyOptions> {
       workers,
       bounds,
       run: (command) => this.run(command),
+    });
+  }
+
+  private newStepTracker(): StepTracker {
+    const { clock, marks, machine, leaderLimits, isOver, time, level } = this.options;
+    return new StepTracker({
+      clock,
+      marks,
+      machine,
+      leaderLimits,
+      isOver,
+      time,
+      level,
+      workers: this.workers,
+      holds: this.options.valueHolds,
+      transport: this.options.valueTransport,
+      schedule: () => this.schedule(),
+      commitEmptyEntry: () => this.run(EMPTY_WORK),
     });
   }
 

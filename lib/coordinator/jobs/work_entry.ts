@@ -21,7 +21,13 @@ import {
   type StepContext,
   type StepState,
 } from "../workflows/step_context.ts";
-import { applyMismatch, applyRunEnd, applyWrite, prolongWaits } from "../workflows/step_writes.ts";
+import {
+  applyMismatch,
+  applyMove,
+  applyRunEnd,
+  applyWrite,
+  prolongWaits,
+} from "../workflows/step_writes.ts";
 import { maySupersede } from "./superseding.ts";
 import { type Change, type ChangeKind, decodeChanges } from "./table/changes.ts";
 import type { ChangeContext } from "./table/transitions.ts";
@@ -116,6 +122,7 @@ export class WorkEntry implements StepContext, ChangeContext {
   private applyBeforeChanges(steps: EntrySteps): void {
     const { state, state: { outbox, records } } = this;
     if (steps.released.length > 0) releaseTopics(this, steps.released);
+    steps.movedValues?.forEach((moved) => applyMove(this, moved));
     for (const write of steps.writes) applyWrite(this, write);
     for (const signal of steps.signals) applySignal(this, signal);
     for (const end of steps.runEnds ?? []) applyRunEnd(this, end);

@@ -30,6 +30,8 @@ import { finishedRangesPage } from "../jobs/service/finished_ranges.ts";
 import type { CoordinatorPartition } from "../coordinator_partition.ts";
 import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 import type { Leadership, Leaderships } from "./leaderships.ts";
+import { isValuePartition } from "../../protocol/jobs/value_partitions.ts";
+import { firstUsedOffset, unusedRangesPage } from "../workflows/values/unused_chunks.ts";
 
 export interface CommittedOffsetServiceOptions
   extends Pick<TransactionOptions, "access" | "client" | "handle"> {
@@ -92,8 +94,10 @@ export class CommittedOffsetService {
       async (coordinatorPartition, { partitionRef, from, to }) => {
         const leadership = await this.options.leaderships.leadership(coordinatorPartition);
         const machine = await currentState(coordinatorPartition, leadership, partitionRef);
-        const readers = machine.readersOf(partitionRef.raftGroupId);
-        return finishedRangesPage(readers, from, to, machine.limits.pageSpans);
+        const { records, limits: { pageSpans } } = machine;
+        return isValuePartition(partitionRef)
+          ? unusedRangesPage(records, coordinatorPartition.valueHolds, { from, to }, pageSpans)
+          : finishedRangesPage(machine.readersOf(partitionRef.raftGroupId), from, to, pageSpans);
       },
       "peers",
     );
@@ -103,7 +107,10 @@ export class CommittedOffsetService {
         await this.options.leaderships.leadership(coordinatorPartition),
         partitionRef,
       );
-      return { offset: machine.finishedOffset(partitionRef.raftGroupId) };
+      const offset = isValuePartition(partitionRef)
+        ? firstUsedOffset(machine.records, coordinatorPartition.valueHolds)
+        : machine.finishedOffset(partitionRef.raftGroupId);
+      return { offset };
     }, "peers");
     this.options.handle(coordinatorOffsetsMethod, (coordinatorPartition, { raftGroupIds }) => {
       coordinatorPartition.requireLeader("ask");
@@ -185,7 +192,9 @@ async function currentState(
   leadership: Leadership,
   topicPartition: PartitionRef,
 ): Promise<GroupMachine> {
-  await leadership.offsetManager.ensureImported(topicPartition);
+  if (!isValuePartition(topicPartition)) {
+    await leadership.offsetManager.ensureImported(topicPartition);
+  }
   await coordinatorPartition.replica.readBarrier();
   return coordinatorPartition.machine;
 }

@@ -36,6 +36,7 @@ import { coordinatorFamilies } from "./coordinator_metrics.ts";
 import { type CoordinatorServiceOptions, Leaderships } from "./leaderships.ts";
 import { WorkGroupService } from "./work_group_service.ts";
 import { ChangeDeduplicator } from "../outcomes/change_deduplicator.ts";
+import { serveValues } from "../workflows/service/value_service.ts";
 
 /** The interval between checks for leaderships that have begun or ended. */
 const CHECK_INTERVAL_MS = 200;
@@ -101,6 +102,7 @@ export class CoordinatorService {
     serveJobs(jobOptions);
     serveSearch(jobOptions);
     serveSteps(jobOptions);
+    serveValues(jobOptions);
     this.serveBackups(jobOptions);
     serveStepBackups(jobOptions);
     serveTransactions({

@@ -31,6 +31,7 @@ import type { ServerLimits } from "../../base/server_limits.ts";
 import type { Marks } from "../../base/marks.ts";
 import { TableLimits } from "./table_limits.ts";
 import type { MessageSource } from "../jobs/message_source.ts";
+import { valueTransport } from "../workflows/values/value_transport.ts";
 
 export interface CoordinatorServiceOptions {
   readonly clock: Clock;
@@ -215,6 +216,8 @@ export class Leaderships {
       messages,
       historyTransport: historyTransport(this.options.client, messages),
       transport: outboxTransport(this.options.client, coordinatorPartition),
+      valueTransport: valueTransport(client, coordinatorPartition),
+      valueHolds: coordinatorPartition.valueHolds,
       scanBudget: this.scanBudget,
       afterRound: this.options.afterRound,
       observeRounds: this.options.observeRounds,

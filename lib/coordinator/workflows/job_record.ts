@@ -18,6 +18,7 @@ import { type ParentLink, parentLink } from "../../protocol/jobs/parent_link.ts"
 import { WORKFLOWS_LEVEL } from "../../base/levels.ts";
 import { type EndMessage, type Lifetime, lifetimeField } from "../../protocol/jobs/job_versions.ts";
 import { bytesOfSent } from "../../protocol/jobs/job_messages.ts";
+import { valueReferenceField } from "../../protocol/jobs/large_values.ts";
 
 /** All times of a stored step are log times. */
 export const storedStep = t.record({
@@ -33,6 +34,8 @@ export const storedStep = t.record({
   lastSave: t.nullable(t.record({ delivery: t.whole, sequence: t.whole })),
   error: stepErrorField,
   refuseLate: refuseLateField,
+  /** The reference to the value of a step if that is on the disk. `value` is then null. */
+  largeValue: valueReferenceField,
 });
 export type StoredStep = t.Decoded<typeof storedStep>;
 
@@ -62,6 +65,7 @@ const STEP_BYTES = 150;
 const CHILD_BYTES = 100;
 const NAME_BYTES = 24;
 const LIFETIME_BYTES = 100;
+const BOUND_BYTES = 8;
 export const SIGNAL_ID_BYTES = 40;
 
 const NEW_LIFETIME: Lifetime = {
@@ -114,10 +118,12 @@ export function bytesOfChild({ group, topic }: Pick<ChildEntry, "group" | "topic
 export function bytesOfStep(
   step:
     & Pick<StoredStep, "name" | "value" | "signals">
-    & Partial<Pick<StoredStep, "error" | "children">>,
+    & Partial<Pick<StoredStep, "error" | "children" | "largeValue">>,
 ): number {
   let bytes = STEP_BYTES + utf8Length(step.name) + textBytes(step.value) +
     bytesOfNames(step.signals);
+  const { largeValue } = step;
+  if (largeValue) bytes += largeValue.id.length + BOUND_BYTES * largeValue.bounds.length;
   if (step.error) bytes += textBytes(JSON.stringify(step.error));
   for (const child of step.children ?? []) {
     bytes += bytesOfChild(child) + bytesOfEnding(child.ending);
@@ -230,6 +236,21 @@ export function refusesSignal(record: JobRecord | undefined, name: string): bool
 
 export function hasStoredFailure(record: Pick<JobRecord, "steps"> | undefined): boolean {
   return record?.steps.some(({ error }) => error !== null) ?? false;
+}
+
+export function hasLargeValues(record: Pick<JobRecord, "steps"> | null | undefined): boolean {
+  return record?.steps.some(({ largeValue }) => largeValue) ?? false;
+}
+
+/** Returns the size of the values that a job has on the disk. */
+export function bytesOfLargeValues(record: Pick<JobRecord, "steps"> | undefined): number {
+  return record?.steps.reduce((sum, { largeValue }) => sum + (largeValue?.bytes ?? 0), 0) ?? 0;
+}
+
+/** Returns the size of the values of a job's steps, wherever they are stored. */
+export function bytesOfStepValues(record: Pick<JobRecord, "steps"> | undefined): number {
+  const steps = record?.steps.filter(({ kind }) => kind === "step") ?? [];
+  return steps.reduce((sum, { value }) => sum + textBytes(value), bytesOfLargeValues(record));
 }
 
 /** Returns the steps whose children have not all ended. */

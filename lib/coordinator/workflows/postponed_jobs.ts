@@ -1,6 +1,6 @@
 /**
  * This module keeps jobs from the workers that would misread their records: those with too low a
- * version, and those that would take a stored failure for a value. A job that is next in line for such
+ * version, and those that would take a stored failure for a value or a large value for none. A job that is next in line for such
  * a worker is postponed, so that the jobs behind it still run. So is one that must wait for a
  * cancelled job (`replacements.ts`).
  */
@@ -11,7 +11,7 @@ import type { GroupMachine } from "../machine.ts";
 import type { SharePartition } from "../jobs/table/work_group.ts";
 import type { Round } from "../jobs/dispatch/round.ts";
 import { roundedDueTime } from "../jobs/work_rules.ts";
-import { hasStoredFailure, type JobRecord, lifetimeOf } from "./job_record.ts";
+import { hasLargeValues, hasStoredFailure, type JobRecord, lifetimeOf } from "./job_record.ts";
 import { cancellingCountOf, mustAwaitCancelled } from "./replacements.ts";
 import type { JobVersions } from "../../protocol/jobs/job_versions.ts";
 
@@ -20,9 +20,17 @@ const DELAY_PER_JOB_MS = 10;
 const MIN_DELAY_MS = 1_000;
 const MAX_DELAY_MS = 60_000;
 
-type Abilities = Pick<WorkRequest, "version" | "knowsFailures">;
-/** What a job needs of its worker: a lowest version, or the ability to replay a stored failure. */
-type Need = number | "failures";
+type Abilities = Pick<WorkRequest, "version" | "knowsFailures" | "knowsLargeValues">;
+type Ability = "failures" | "large_values";
+/** What a job needs of its worker: a lowest version, or an ability of its library. */
+type Need = number | Ability;
+
+const MISSING_ABILITIES: Record<Ability, string> = {
+  failures: "a failed step, which this worker cannot replay. They wait for a worker with the " +
+    "library of version 0.8.0 or later",
+  large_values: "large values, which this worker cannot read. They wait for a worker with the " +
+    "library of version 0.10.0 or later",
+};
 
 export class PostponedJobs {
   /** The jobs that this leader has postponed since their last delivery, by offset. */
@@ -32,13 +40,13 @@ export class PostponedJobs {
 
   constructor(private readonly machine: GroupMachine) {}
 
-  /** Returns whether any unfinished job of a group has a stored failure. */
-  hasFailures(group: string): boolean {
+  /** Returns an ability that a worker lacks, and that some unfinished job of its group needs. */
+  missingAbilityOf({ group, knowsFailures, knowsLargeValues }: WorkRequest): Ability | null {
     const { machine } = this;
-    return !machine.records.isEmpty &&
-      machine.sharePartitionsOf(group).some(({ number }) =>
-        machine.records.of(number)?.failedCount
-      );
+    if ((knowsFailures && knowsLargeValues) || machine.records.isEmpty) return null;
+    const stored = machine.sharePartitionsOf(group).map(({ number }) => machine.records.of(number));
+    if (!knowsFailures && stored.some((one) => one?.failedCount)) return "failures";
+    return !knowsLargeValues && stored.some((one) => one?.largeValueBytes) ? "large_values" : null;
   }
 
   /** Postpones a due job if a worker must not get it, and returns whether it has done so. */
@@ -62,9 +70,9 @@ export class PostponedJobs {
     if (owner !== undefined) this.postponed.get(owner)?.delete(offset);
   }
 
-  /** Returns the number of jobs that wait for a worker that knows stored failures. */
+  /** Returns the number of jobs that wait for a worker with a newer library. */
   countOf(group: string): number {
-    return this.needsOf(group).filter((need) => need === "failures").length;
+    return this.needsOf(group).filter((need) => typeof need === "string").length;
   }
 
   /** Returns the version that a postponed job waits for, or null if it waits for none. */
@@ -75,24 +83,24 @@ export class PostponedJobs {
 
   /** Returns the number of jobs that wait for a higher version, and the one that would run all. */
   awaitingVersion(group: string): Pick<JobVersions, "postponed" | "neededVersion"> {
-    const versions = this.needsOf(group).filter((need) => need !== "failures");
+    const versions = this.needsOf(group).filter((need) => typeof need === "number");
     const neededVersion = versions.reduce((highest, one) => Math.max(highest, one), 0);
     return { postponed: versions.length, neededVersion };
   }
 
   /** Returns the line that a worker should log because it cannot run some jobs, or null. */
-  warningFor({ group, version, knowsFailures }: WorkRequest): string | null {
+  warningFor(request: WorkRequest): string | null {
+    const { group, version } = request;
     for (const owner of this.machine.sharePartitionsOf(group)) {
       if (!this.postponed.get(owner)?.size || this.unfinishedOf(owner).next().done) continue;
       const needed = this.lastNeeded.get(owner)!;
-      if (needed !== "failures" && needed > version) {
+      if (typeof needed === "number" && needed > version) {
         return `Some jobs of ${group} wait for a worker with version ${needed} or higher, because ` +
           "that version has run them. After a rollback, release the corrected code with a " +
           "higher version";
       }
-      if (knowsFailures || !this.hasFailures(group)) continue;
-      return `Some jobs of ${group} have a failed step, which this worker cannot replay. They wait ` +
-        "for a worker with the library of version 0.8.0 or later";
+      const missing = this.missingAbilityOf(request);
+      if (missing !== null) return `Some jobs of ${group} have ${MISSING_ABILITIES[missing]}`;
     }
     return null;
   }
@@ -121,5 +129,6 @@ function defer(owner: SharePartition, offset: number, jobCount: number, round: R
 function unmetNeedOf(worker: Abilities, record: JobRecord | undefined): Need | null {
   const { highestVersion } = lifetimeOf(record);
   if (worker.version < highestVersion) return highestVersion;
-  return !worker.knowsFailures && hasStoredFailure(record) ? "failures" : null;
+  if (!worker.knowsFailures && hasStoredFailure(record)) return "failures";
+  return !worker.knowsLargeValues && hasLargeValues(record) ? "large_values" : null;
 }

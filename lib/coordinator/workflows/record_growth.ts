@@ -9,9 +9,12 @@ import { problemOfJson } from "../jobs/results/result_batch.ts";
 import {
   bytesOfChild,
   bytesOfEndMessages,
+  bytesOfLargeValues,
   bytesOfSignal,
   bytesOfStep,
+  bytesOfStepValues,
   isOpen,
+  type JobRecord,
   lifetimeOf,
   SIGNAL_ID_BYTES,
   stepNamed,
@@ -20,12 +23,30 @@ import type { SignalWrite } from "./step_batch.ts";
 import type { StepState } from "./step_context.ts";
 import type { StepLimits } from "./step_limits.ts";
 import { MAX_RESULT_BYTES } from "../../protocol/jobs/job_results.ts";
-import { WORKFLOW_VERSIONS_LEVEL } from "../../base/levels.ts";
+import { LARGE_VALUES_LEVEL, WORKFLOW_VERSIONS_LEVEL } from "../../base/levels.ts";
+import { MAX_LARGE_VALUE_BYTES, type ValueReference } from "../../protocol/jobs/large_values.ts";
+import { utf8Length } from "../../base/encoding/bytes.ts";
+
+/** A limit that a write exceeds. */
+export interface Excess {
+  readonly reason: string;
+  /** Whether the write could fit after values have been moved to the disk. */
+  readonly mayUseDisk?: boolean;
+}
+
+interface Addition {
+  readonly count: number;
+  readonly bytes: number;
+  /** The size of the messages for the end of the job. */
+  readonly endBytes: number;
+  /** The size of a step's value, wherever it is stored. */
+  readonly valueBytes: number;
+}
 
 /** What the writes of one round add to a record, which the table does not show yet. */
 interface Growth {
   /** What each step adds, by its name, because a request and its repetition may share a round. */
-  readonly steps: Map<string, Readonly<{ count: number; bytes: number; endBytes: number }>>;
+  readonly steps: Map<string, Addition>;
   signals: number;
   signalBytes: number;
   /** The first signal with an id that has needed no room, because it ends a wait. */
@@ -40,15 +61,19 @@ export class RecordGrowth {
     private readonly limits: StepLimits,
   ) {}
 
-  /** Returns the limit that a write exceeds, or else counts the write and returns null. */
-  exceededLimitOf(request: StepRequest, round: Round): string | null {
-    const { sharePartition, offset, kind, name, value, messages } = request;
-    const maxBytes = this.options.level() >= WORKFLOW_VERSIONS_LEVEL
-      ? MAX_STEP_VALUE_BYTES
-      : MAX_RESULT_BYTES;
-    const problem = value === null ? null : problemOfJson(value, maxBytes);
+  /**
+   * Returns the limit that a write exceeds, or else counts the write and returns null. `largeValue` is
+   * the reference that it would store.
+   */
+  excessOf(
+    request: StepRequest,
+    round: Round,
+    largeValue: ValueReference | null = null,
+  ): Excess | null {
+    const { sharePartition, offset, kind, name, value, messages, upload } = request;
+    const problem = this.problemOfValue(request);
     if (problem !== null) {
-      return `${problem}. Store the data elsewhere, and return a reference to it`;
+      return { reason: `${problem}. Store the data elsewhere, and return a reference to it` };
     }
     if (kind === "version" || kind === "restart") return null;
     const record = this.options.machine.records.get(sharePartition, offset);
@@ -56,44 +81,82 @@ export class RecordGrowth {
     if (stored !== undefined && kind !== "cursor") return null;
     const children = kind === "children" ? messages : [];
     const endBytes = bytesOfEndMessages(request.endMessages);
+    const stepBytes = bytesOfStep(largeValue === null ? request : { ...request, largeValue });
     const added = {
       endBytes,
       count: stored === undefined ? 1 : 0,
       bytes: children.reduce(
         (sum, { childGroup, topic }) => sum + bytesOfChild({ group: childGroup!, topic }),
-        endBytes + bytesOfStep(request) - (stored === undefined ? 0 : bytesOfStep(stored)),
+        endBytes + stepBytes - (stored === undefined ? 0 : bytesOfStep(stored)),
       ),
+      valueBytes: kind === "step" ? upload?.bytes ?? utf8Length(value ?? "") : 0,
     };
     const { steps } = this.growthOf(request, round);
-    let count = (record?.steps.length ?? 0) + added.count;
-    const { signalIds, endMessages } = lifetimeOf(record);
-    // A job cannot free the ids of its signals, so they must not make it dead.
-    let bytes = (record?.bytes ?? 0) - signalIds.length * SIGNAL_ID_BYTES + added.bytes;
-    let allEndBytes = bytesOfEndMessages(endMessages) + endBytes;
+    const total = { ...added };
     for (const [other, step] of steps) {
       if (other === name) continue;
-      count += step.count;
-      bytes += step.bytes;
-      allEndBytes += step.endBytes;
+      total.count += step.count;
+      total.bytes += step.bytes;
+      total.endBytes += step.endBytes;
+      total.valueBytes += step.valueBytes;
     }
-    if (allEndBytes > MAX_END_MESSAGES_BYTES) {
-      return `the messages that a job sends at its end have at most ` +
-        `${
-          groupedNumber(MAX_END_MESSAGES_BYTES)
-        } bytes, and a restart keeps them. Register each once`;
+    const excess = this.excessOfRecord(request, record, total, round);
+    if (excess === null) steps.set(name, added);
+    return excess;
+  }
+
+  /** Returns whether a round has already counted another write for the job of a request. */
+  hasOtherWrites(request: StepRequest, round: Round): boolean {
+    return this.growthOf(request, round).steps.keys().some((name) => name !== request.name);
+  }
+
+  private problemOfValue({ value, upload }: StepRequest): string | null {
+    if (upload && upload.bytes > MAX_LARGE_VALUE_BYTES) {
+      return `its JSON is larger than the limit of ${MAX_LARGE_VALUE_BYTES} bytes`;
     }
-    const { stepsPerJob, stepBytesPerJob } = round.limits;
+    const hasVersions = this.options.level() >= WORKFLOW_VERSIONS_LEVEL;
+    return value === null
+      ? null
+      : problemOfJson(value, hasVersions ? MAX_STEP_VALUE_BYTES : MAX_RESULT_BYTES);
+  }
+
+  private excessOfRecord(
+    request: StepRequest,
+    record: JobRecord | undefined,
+    added: Addition,
+    { limits: { stepsPerJob, stepBytesPerJob, valueBytesPerJob } }: Round,
+  ): Excess | null {
+    const { signalIds, endMessages } = lifetimeOf(record);
+    if (bytesOfEndMessages(endMessages) + added.endBytes > MAX_END_MESSAGES_BYTES) {
+      const limit = `at most ${groupedNumber(MAX_END_MESSAGES_BYTES)} bytes`;
+      const advice = "and a restart keeps them. Register each once";
+      return { reason: `the messages that a job sends at its end have ${limit}, ${advice}` };
+    }
     const advice = request.version > 0
       ? "Restart the job more often, or divide the work among child jobs"
       : "Divide the work among child jobs";
-    if (count > stepsPerJob) {
-      return `a job has at most ${groupedNumber(stepsPerJob)} steps. ${advice}`;
+    if ((record?.steps.length ?? 0) + added.count > stepsPerJob) {
+      return { reason: `a job has at most ${groupedNumber(stepsPerJob)} steps. ${advice}` };
     }
-    if (bytes > stepBytesPerJob) {
-      return `the steps of a job have at most ${groupedNumber(stepBytesPerJob)} bytes. ${advice}`;
+    // Measuring every value is needed only near the limit.
+    const valueBytes = bytesOfLargeValues(record) + (record?.bytes ?? 0) + added.valueBytes;
+    if (
+      valueBytes > valueBytesPerJob &&
+      bytesOfStepValues(record) + added.valueBytes > valueBytesPerJob
+    ) {
+      return {
+        reason: `the steps of a job have at most ${
+          groupedNumber(valueBytesPerJob)
+        } bytes. ${advice}`,
+      };
     }
-    steps.set(name, added);
-    return null;
+    // A job cannot free the ids of its signals, so they must not make it dead.
+    const bytes = (record?.bytes ?? 0) - signalIds.length * SIGNAL_ID_BYTES + added.bytes;
+    if (bytes <= stepBytesPerJob) return null;
+    const mayUseDisk = request.knowsLargeValues && this.options.level() >= LARGE_VALUES_LEVEL;
+    const subject = mayUseDisk ? "the cursors, waits, children and step names" : "the steps";
+    const limit = `at most ${groupedNumber(stepBytesPerJob)} bytes`;
+    return { reason: `${subject} of a job have ${limit}. ${advice}`, mayUseDisk };
   }
 
   /** Returns why a signal finds no room, or else counts the signal and returns null. */

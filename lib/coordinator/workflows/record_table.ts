@@ -7,6 +7,7 @@ import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { StateReader } from "../../consensus/multiraft/snapshots/state_stream.ts";
 import {
   awaitsCancellation,
+  bytesOfLargeValues,
   hasStoredFailure,
   isOpen,
   isVersioned,
@@ -36,6 +37,9 @@ export class PartitionRecords {
   readonly newChildren = new Set<number>();
   /** The offsets of the jobs that their last handlers did not match. */
   readonly mismatched = new Set<number>();
+  /** The offsets of the jobs that have large values, and the size of those values. */
+  readonly largeValueJobs = new Set<number>();
+  largeValueBytes = 0;
   /** The number of begun jobs by their starting version. */
   readonly versions = new Map<number, number>();
   bytes = 0;
@@ -65,6 +69,9 @@ export class PartitionRecords {
     if (isEarly) this.earlyBytes += sign * bytes;
     const operation = sign === 1 ? "add" : "delete";
     if (!hasRun && link !== null) this.newChildren[operation](offset);
+    const largeValueBytes = bytesOfLargeValues(record);
+    this.largeValueBytes += sign * largeValueBytes;
+    if (largeValueBytes > 0) this.largeValueJobs[operation](offset);
     if (awaitsCancellation(record)) this.cancelled[operation](offset);
     if (steps.some((step) => step.children !== null && isOpen(step))) {
       this.parents[operation](offset);
@@ -114,6 +121,12 @@ export class RecordTable {
 
   sharePartitions(): Iterable<number> {
     return this.partitions.keys();
+  }
+
+  *withLargeValues(): Generator<JobRecord, void, void> {
+    for (const { records, largeValueJobs } of this.partitions.values()) {
+      for (const offset of largeValueJobs) yield records.get(offset)!;
+    }
   }
 
   set(record: JobRecord): void {
@@ -185,8 +198,8 @@ export class RecordTable {
   /** Returns a checksum, which is 0 for an unused table. */
   checksum(): number {
     return this.partitions.entries().reduce(
-      (sum, [number, { records, bytes, flagSum }]) =>
-        (sum + mixOf(number, records.size, bytes) + flagSum) >>> 0,
+      (sum, [number, { records, bytes, largeValueBytes, flagSum }]) =>
+        (sum + mixOf(number, records.size, bytes) + largeValueBytes + flagSum) >>> 0,
       this.finishedSignals.size,
     );
   }

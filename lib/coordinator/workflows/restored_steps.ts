@@ -17,7 +17,12 @@ import {
 export function recordFrom(sharePartition: number, saved: SavedRecord): JobRecord {
   const { offset, signals, signalRequests, link, cancelledBy } = saved;
   // A delivery is a log index, which means something else in the new log.
-  const steps = saved.steps.map((step) => ({ ...step, suspendedDelivery: 0, lastSave: null }));
+  const steps = saved.steps.map((step) => ({
+    ...step,
+    suspendedDelivery: 0,
+    lastSave: null,
+    largeValue: null,
+  }));
   const { interruptedAfter, hasReportedDeath } = saved;
   const fields = { steps, signals, signalRequests, link, cancelledBy };
   return measured({

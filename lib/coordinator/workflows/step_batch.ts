@@ -6,6 +6,7 @@
 import * as t from "../../base/encoding/codec.ts";
 import {
   BACKDATED_STATE_LEVEL,
+  LARGE_VALUES_LEVEL,
   SAVE_MESSAGES_LEVEL,
   WORKFLOW_VERSIONS_LEVEL,
   WORKFLOWS_LEVEL,
@@ -22,6 +23,7 @@ import {
 import { type ParentLink, parentLink } from "../../protocol/jobs/parent_link.ts";
 import { bytesOfLink } from "./job_record.ts";
 import { endMessage, mismatch } from "../../protocol/jobs/job_versions.ts";
+import { valueReference, valueReferenceField } from "../../protocol/jobs/large_values.ts";
 
 const jobFields = { sharePartition: t.whole, offset: t.whole } as const;
 
@@ -58,6 +60,7 @@ const stepWrite = t.record({
   version: t.since(WORKFLOW_VERSIONS_LEVEL, t.whole, 0),
   endMessages: t.since(WORKFLOW_VERSIONS_LEVEL, t.nullable(t.list(endMessage)), null),
   refuseLate: refuseLateField,
+  largeValue: valueReferenceField,
 }, {
   toList: (
     write,
@@ -80,6 +83,7 @@ const stepWrite = t.record({
     write.version,
     write.endMessages,
     write.refuseLate,
+    write.largeValue,
   ],
   fromList: (values) => ({
     sharePartition: values[0],
@@ -100,9 +104,19 @@ const stepWrite = t.record({
     version: values[15],
     endMessages: values[16],
     refuseLate: values[17],
+    largeValue: values[18],
   }),
 });
 export type StepWrite = t.Decoded<typeof stepWrite>;
+
+/** The reference that replaces the value of a step, unless its job has restarted meanwhile. */
+const movedValue = t.record({
+  ...jobFields,
+  restarts: t.whole,
+  name: t.text,
+  largeValue: valueReference,
+});
+export type MovedValue = t.Decoded<typeof movedValue>;
 
 const signalWrite = t.record({
   ...jobFields,
@@ -158,6 +172,8 @@ export const entrySteps = t.record({
   mismatches: t.since(WORKFLOW_VERSIONS_LEVEL, t.nullable(t.list(mismatchWrite)), null),
   /** The running jobs that are cancelled when their deliveries end. */
   cancellations: t.since(WORKFLOW_VERSIONS_LEVEL, t.nullable(t.list(t.record(jobFields))), null),
+  /** This part precedes the writes, for which it makes room. */
+  movedValues: t.since(LARGE_VALUES_LEVEL, t.nullable(t.list(movedValue)), null),
 });
 export type EntrySteps = t.Decoded<typeof entrySteps>;
 type Part = keyof EntrySteps;
@@ -196,6 +212,7 @@ export class StepBatch {
       transfers: null,
       mismatches: null,
       cancellations: null,
+      movedValues: null,
     };
     const parts = this.parts as Record<Name, ItemOf<Name>[] | null>;
     (parts[part] ??= []).push(item);

@@ -9,6 +9,9 @@ import type { Change, ChangeKind } from "../jobs/table/changes.ts";
 import type { RecordTable } from "./record_table.ts";
 import type { ServerLimits } from "../../base/server_limits.ts";
 import type { LogMs } from "../../base/time/time_kinds.ts";
+import type { PinnedAddress } from "../../protocol/jobs/job_results.ts";
+import type { Delivery } from "../../protocol/jobs/work.ts";
+import type { JobRange } from "../jobs/table/job_states.ts";
 
 /** The part of the coordinator partition's state that the rules use. */
 export interface StepState {
@@ -46,6 +49,24 @@ export function ownerOf(
     if (isMatch && one.number > (newest?.number ?? 0)) newest = one;
   }
   return newest;
+}
+
+export function ownerOfAddress(
+  state: Pick<StepState, "group">,
+  group: string,
+  address: PinnedAddress,
+): SharePartition | undefined {
+  if (address.raftGroupId === null) return ownerOf(state, { ...address, group });
+  return state.group(group)?.sharePartitions.get(address.raftGroupId);
+}
+
+/** Returns the job of a delivery, or null if that delivery has ended. */
+export function leasedJobOf(
+  state: Pick<StepState, "sharePartition">,
+  { sharePartition, offset, delivery }: Delivery,
+): JobRange | null {
+  const job = state.sharePartition(sharePartition)?.table.at(offset);
+  return job?.state === "leased" && job.deliveryId === delivery ? job : null;
 }
 
 export function hasSteps(state: Pick<StepState, "group">, group: string): boolean {

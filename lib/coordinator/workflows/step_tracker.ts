@@ -21,7 +21,6 @@ import type { Round } from "../jobs/dispatch/round.ts";
 import type { AssignedJob, Workers } from "../jobs/dispatch/workers.ts";
 import { bytesOfNotice } from "./outbox/outbox.ts";
 import type { Change, JobChanges } from "../jobs/table/changes.ts";
-import type { JobRange } from "../jobs/table/job_states.ts";
 import { roundedDueTime } from "../jobs/work_rules.ts";
 import {
   awaitsCancellation,
@@ -35,7 +34,7 @@ import {
 } from "./job_record.ts";
 import { RoundWrites } from "./round_writes.ts";
 import type { ChildOrigin, SignalWrite, StepWrite } from "./step_batch.ts";
-import { hasSteps, isUnfinished } from "./step_context.ts";
+import { hasSteps, isUnfinished, leasedJobOf } from "./step_context.ts";
 import { StepLimits } from "./step_limits.ts";
 import { versionedJobOf } from "./step_views.ts";
 import { isWokenBy, wakeRequestOf } from "./wake_signal.ts";
@@ -46,11 +45,18 @@ import { MAX_STEP_VALUE_BYTES } from "../../protocol/jobs/job_versions.ts";
 import { answerOf, deliveredSteps } from "../../protocol/jobs/delivered_steps.ts";
 import { sentence } from "../../base/text/sentence.ts";
 import { groupNoun } from "../../protocol/nouns.ts";
+import { largeValuesIn, type ValueReference } from "../../protocol/jobs/large_values.ts";
+import {
+  type Deferral,
+  RECORD_BUSY,
+  UPLOAD_NEEDED,
+  ValueTracker,
+  type ValueTrackerOptions,
+} from "./values/value_tracker.ts";
 
 export interface StepTrackerOptions
-  extends Pick<CoordinatorLeadership, "clock" | "machine" | "leaderLimits" | "isOver" | "time"> {
+  extends ValueTrackerOptions, Pick<CoordinatorLeadership, "isOver" | "time"> {
   readonly workers: Workers;
-  readonly level: () => number;
   readonly schedule: () => void;
 }
 
@@ -61,12 +67,19 @@ export const FENCED: StepResponse = {
   error: null,
   failure: null,
   isCancelling: false,
+  largeValue: null,
 };
 /** An upper bound for the encoded size of a write without its texts and messages. */
 const WRITE_BYTES = 400;
+/** The same for the reference to an uploaded value, whose chunks may all lie apart. */
+const REFERENCE_BYTES = 2_500;
 
 export function refused(code: ErrorCode, message: string): StepResponse {
   return { ...FENCED, status: "refused", error: { code, message } };
+}
+
+function deferred(request: StepRequest, { code, reason }: Deferral): StepResponse {
+  return refused(code, `${actionOf(request)}: ${reason}`);
 }
 
 /** Returns the start of an error message about a request. */
@@ -83,12 +96,14 @@ export class StepTracker {
   readonly writes: RoundWrites;
   readonly limits: StepLimits;
   readonly postponedJobs: PostponedJobs;
+  readonly values: ValueTracker;
   private readonly growth: RecordGrowth;
   private derived: [sharePartition: number, change: Change][] = [];
 
   constructor(private readonly options: StepTrackerOptions) {
     const { machine, schedule } = options;
     this.writes = new RoundWrites(schedule);
+    this.values = new ValueTracker(options, this.writes);
     this.limits = new StepLimits(machine, options.leaderLimits);
     this.growth = new RecordGrowth(options, this.limits);
     this.postponedJobs = new PostponedJobs(machine);
@@ -167,6 +182,7 @@ export class StepTracker {
     if (!hasSteps(machine, group)) return;
     const record = machine.records.get(job.sharePartition, job.offset);
     job.steps = deliveredSteps(record);
+    job.largeValues = record ? largeValuesIn(record.steps) : null;
     job.isInWait = record?.steps.some(isOpen) ?? false;
     job.interruptedAfter = record?.interruptedAfter ?? null;
     if (version > 0) job.versioned = versionedJobOf(record, version);
@@ -183,6 +199,10 @@ export class StepTracker {
     return this.options.workers.leaseOf(job)?.idempotencyKey ?? null;
   }
 
+  restartTimeout(job: Delivery): void {
+    this.options.workers.restartTimeout(job, this.options.clock.monotonicMs());
+  }
+
   /** Stores a step or a cursor, or begins or repeats a wait. The caller has checked the request. */
   store(request: StepRequest, origin: ChildOrigin | null): Promise<StepResponse> {
     const { sharePartition, offset, name, value, forMs, untilMs, signals, messages } = request;
@@ -190,23 +210,31 @@ export class StepTracker {
       ? request.error.name.length + request.error.message.length
       : 0;
     const textLength = signals.reduce((sum, { length }) => sum + length, name.length + errorLength);
-    const valueBytes = Math.min(3 * (value?.length ?? 0), MAX_STEP_VALUE_BYTES);
+    const valueBytes = request.upload
+      ? REFERENCE_BYTES
+      : Math.min(3 * (value?.length ?? 0), MAX_STEP_VALUE_BYTES);
     const writes = (forMs ?? untilMs) === null ? 1 : 2;
     const bytes = writes * WRITE_BYTES + 3 * textLength + valueBytes + bytesOfAllSent(messages) +
       bytesOfEndMessages(request.endMessages);
-    return this.writes.submit(bytes, (round) => {
-      const refusal = this.refusalOf(request, round);
+    const entry: Promise<StepResponse> = this.writes.submit(bytes, (round) => {
+      const largeValue = this.values.uploadOf(request);
+      const refusal = this.refusalOf(request, largeValue, round);
       if (refusal !== null) return () => refusal;
+      if (largeValue !== null) this.values.finishUpload(request, entry);
       const wake = wakeRequestOf(this.options.machine.records.get(sharePartition, offset), request);
       // The signal stays stored, so a job that it made dead would die again after every retry.
-      const wakes = wake !== null && this.growth.exceededLimitOf(wake, round) === null;
+      const wakes = wake !== null && this.growth.excessOf(wake, round) === null;
       if (wake !== null && !wakes) round.marks?.reach("wake_without_room");
       // A write that seems to be fenced is made too, because only its entry proves the leadership.
       for (const one of wakes ? [wake, { ...request, forMs: 0 }] : [request]) {
-        round.changes.steps.add("writes", writeOf(one, origin, round, this.options));
+        round.changes.steps.add("writes", writeOf(one, origin, largeValue, round, this.options));
       }
-      return () => this.responseTo(request);
+      return () => {
+        this.values.onStored(request);
+        return this.responseTo(request);
+      };
     });
+    return entry;
   }
 
   /** Stores a signal. Rejects with `storage_full` if the job or the partition has no room for it. */
@@ -244,29 +272,35 @@ export class StepTracker {
     });
   }
 
-  private runningJob({ sharePartition, offset, delivery }: StepRequest): JobRange | null {
-    const job = this.options.machine.sharePartition(sharePartition)?.table.at(offset) ?? null;
-    return job?.state === "leased" && job.deliveryId === delivery ? job : null;
-  }
-
   /** Returns the response to a request that must not be stored. Past a limit, its job becomes dead. */
-  private refusalOf(request: StepRequest, round: Round): StepResponse | null {
+  private refusalOf(
+    request: StepRequest,
+    largeValue: ValueReference | null,
+    round: Round,
+  ): StepResponse | null {
     const { sharePartition, offset, delivery, kind, name } = request;
     const level = this.options.level();
     if (request.sendsWithSave && level < SAVE_MESSAGES_LEVEL) {
       const error = levelTooLowError("send messages with a save", SAVE_MESSAGES_LEVEL, level);
       return refused(error.code, error.message);
     }
-    const problem = this.growth.exceededLimitOf(request, round);
-    const job = this.runningJob(request);
-    if (job === null) return problem === null ? null : FENCED;
+    const excess = this.growth.excessOf(request, round, largeValue);
+    const job = leasedJobOf(this.options.machine, request);
+    const lacksValue = Boolean(request.upload) && largeValue === null;
+    if (job === null) return excess === null && !lacksValue ? null : FENCED;
     const stored = stepNamed(this.options.machine.records.get(sharePartition, offset), name);
     if (stored !== undefined && stored.kind !== kind) {
       const reason = `the job has stored this name for another kind of step. Choose a new name`;
       return refused("invalid_argument", `${actionOf(request)}: ${reason}`);
     }
-    if (problem === null) return null;
-    const message = `${actionOf(request)}: ${problem}`;
+    if (excess === null) return lacksValue && !stored ? deferred(request, UPLOAD_NEEDED) : null;
+    if (excess.mayUseDisk) {
+      // The values of the other writes can be moved only once they are in the record.
+      const isBusy = this.growth.hasOtherWrites(request, round);
+      const deferral = this.values.makeRoom(request) ?? (isBusy ? RECORD_BUSY : null);
+      if (deferral !== null) return deferred(request, deferral);
+    }
+    const message = `${actionOf(request)}: ${excess.reason}`;
     round.marks?.reach("step_limit_exceeded");
     const worker = this.options.workers.leaseOf(request)?.worker ?? null;
     round.changes.add(sharePartition, "reject", offset, offset + 1, { delivery });
@@ -285,7 +319,7 @@ export class StepTracker {
       ? lifetimeOf(record).restartedDelivery
       : step?.suspendedDelivery;
     if (ended === delivery) return { ...FENCED, status: "suspended" };
-    const job = this.runningJob(request);
+    const job = leasedJobOf(this.options.machine, request);
     if (job === null) return FENCED;
     const { attempts: attempt } = job;
     const isCancelling = isVersioned(record) && awaitsCancellation(record!);
@@ -293,16 +327,17 @@ export class StepTracker {
     if (step?.kind !== kind || isOpen(step)) {
       return refused("invalid_argument", `${actionOf(request)}: another step has taken its name`);
     }
-    const { workers, clock } = this.options;
-    if (request.restartsTimeout) workers.restartTimeout(request, clock.monotonicMs());
-    const failure = step.error;
-    return { status: "stored", value: answerOf(step), attempt, error: null, failure, isCancelling };
+    if (request.restartsTimeout) this.restartTimeout(request);
+    const { error: failure, largeValue } = step;
+    const value = answerOf(step);
+    return { status: "stored", value, attempt, error: null, failure, isCancelling, largeValue };
   }
 }
 
 function writeOf(
   request: StepRequest,
   origin: ChildOrigin | null,
+  largeValue: ValueReference | null,
   round: Round,
   { level, time }: StepTrackerOptions,
 ): StepWrite {
@@ -323,6 +358,7 @@ function writeOf(
     version,
     endMessages,
     refuseLate,
+    largeValue,
   };
 }
 

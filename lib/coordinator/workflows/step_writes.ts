@@ -23,7 +23,7 @@ import {
   withoutStep,
   withStep,
 } from "./job_record.ts";
-import type { MismatchWrite, RunEnd, StepWrite } from "./step_batch.ts";
+import type { MismatchWrite, MovedValue, RunEnd, StepWrite } from "./step_batch.ts";
 import { groupJobOf, hasSteps, type StepContext } from "./step_context.ts";
 import { reportsPermanent } from "../../protocol/jobs/parent_link.ts";
 import type { Delivery } from "../../protocol/jobs/work.ts";
@@ -71,6 +71,17 @@ export function applyWrite(context: StepContext, write: StepWrite): void {
   state.records.set(withEndMessages(withStep(record, ended), write));
   if (kind === "step" || write.sendsWithSave) sendAll(context, owner.group, write.messages);
   if (kind === "step") context.change(owner, "advance", offset, { delivery });
+}
+
+/** A move needs no running delivery, because the value of a step never changes. */
+export function applyMove({ state: { records } }: StepContext, moved: MovedValue): void {
+  const { sharePartition, offset, restarts, name, largeValue } = moved;
+  const record = records.get(sharePartition, offset);
+  const step = stepNamed(record, name);
+  if (step?.kind !== "step" || step.value === null || lifetimeOf(record).restarts !== restarts) {
+    return;
+  }
+  records.set(withStep(record!, { ...step, value: null, largeValue }));
 }
 
 /** Stores a worker's version. Its write also shows that its handler matches the record. */
@@ -132,7 +143,7 @@ export function applyRunEnd(context: StepContext, end: RunEnd): void {
 /** It names each field, because V8 would give every copy that a spread makes a shape of its own. */
 function withEnd(
   step: StoredStep,
-  { value, error }: StepWrite,
+  { value, error, largeValue }: StepWrite,
   endedAtMs: number,
   lastSave: StoredStep["lastSave"],
   token: string | null,
@@ -153,6 +164,7 @@ function withEnd(
     lastSave,
     error,
     refuseLate: false,
+    largeValue,
   };
 }
 
@@ -192,6 +204,7 @@ function newStep(write: StepWrite, kind: StepKind, attempt: number, timeMs: numb
     lastSave: null,
     error: null,
     refuseLate: false,
+    largeValue: null,
   };
 }
 

@@ -10,6 +10,7 @@ import { laterRange, movedToRange, rangeOf } from "../../protocol/topics/epoch_o
 import { change } from "./command.ts";
 import { skipVersions } from "./recovery_skip.ts";
 import { counterNames, kindOf, type MetadataState, type Partition, type Topic } from "./state.ts";
+import { isValuePartition } from "../../protocol/jobs/value_partitions.ts";
 
 /** The random number of the command is below this bound. */
 export const JUMP_DRAWS = 2 ** 32;
@@ -38,13 +39,14 @@ function highestRangeOf({ topics, offsetRange }: MetadataState): number {
 }
 
 function jumpTopic(state: MetadataState, topic: Topic): void {
-  const isInternal = kindOf(topic) === "homes";
   // An unfinished restore writes at the offsets of its backup, and chooses a range when it ends.
-  const keepsOffsets = isInternal || state.restoredTopics.get(topic.name)?.isOpen === false;
-  const endOffset = keepsOffsets ? 0 : movedToRange(0, state.offsetRange);
-  const partitions = topic.partitions.map((before): Partition => {
+  const isRestoring = state.restoredTopics.get(topic.name)?.isOpen === false;
+  const partitions = topic.partitions.map((before, partition): Partition => {
     const { raftGroupId } = before;
-    const epoch = before.epoch + Number(isInternal);
+    const holdsMessages = kindOf(topic) === "messages" ||
+      isValuePartition({ topic: topic.name, partition });
+    const endOffset = holdsMessages && !isRestoring ? movedToRange(0, state.offsetRange) : 0;
+    const epoch = before.epoch + Number(!holdsMessages);
     const survivor = survivorOf(before);
     state.recoveries.set(raftGroupId, { raftGroupId, epoch, survivor, endOffset });
     // The stored reports may describe log entries and replicas that the copy lacks.

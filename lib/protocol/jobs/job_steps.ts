@@ -8,6 +8,7 @@ import * as t from "../../base/encoding/codec.ts";
 import {
   CHILD_TIMEOUTS_LEVEL,
   JOB_STEPS_LEVEL,
+  LARGE_VALUES_LEVEL,
   LATE_SIGNALS_LEVEL,
   REPAIRABLE_CHILDREN_LEVEL,
   SAVE_MESSAGES_LEVEL,
@@ -26,6 +27,7 @@ import {
   harmlessBecause,
 } from "../../base/requests/effects.ts";
 import { endMessage, shownLifetime } from "./job_versions.ts";
+import { largeValueField } from "./large_values.ts";
 
 const STEPS = { since: JOB_STEPS_LEVEL, act: "use jobs with steps" } as const;
 
@@ -128,6 +130,10 @@ const stepRequestFields = t.record({
   /** The messages that a step stores for the end of its job. */
   endMessages: t.since(WORKFLOW_VERSIONS_LEVEL, t.nullable(t.list(endMessage)), null),
   refuseLate: refuseLateField,
+  /** Whether the worker reads large values, so that those of its job may be moved to the disk. */
+  knowsLargeValues: t.since(LARGE_VALUES_LEVEL, t.flag, false),
+  /** The value that has been uploaded for a step, which then has no `value`. */
+  upload: largeValueField,
 });
 export type StepRequest = t.Decoded<typeof stepRequestFields>;
 
@@ -168,6 +174,8 @@ const stepResponse = t.record({
   failure: stepErrorField,
   /** With `stored`, whether the worker must start no further step, and release the job. */
   isCancelling: t.since(WORKFLOW_VERSIONS_LEVEL, t.flag, false),
+  /** With `stored`, the step's value if it is on the disk. `value` is then null. */
+  largeValue: largeValueField,
 });
 export type StepResponse = t.Decoded<typeof stepResponse>;
 
@@ -283,7 +291,12 @@ export const jobTimelineMethod = readMethod("groups.job_timeline", {
   parent: t.nullable(groupJob),
   signals: t.list(storedSignal),
   steps: t.list(
-    t.record({ ...stepFields, children: t.nullable(t.list(shownChild)), error: stepErrorField }),
+    t.record({
+      ...stepFields,
+      children: t.nullable(t.list(shownChild)),
+      error: stepErrorField,
+      largeValue: largeValueField,
+    }),
   ),
   /** The `from` of the next page, or null on the last page. */
   next: t.nullable(t.whole),

@@ -17,6 +17,7 @@ import {
   JOB_RESULTS_LEVEL,
   JOB_SCAN_LEVEL,
   JOB_STEPS_LEVEL,
+  LARGE_VALUES_LEVEL,
   PER_KEY_LEVEL,
   SUSPECT_JOBS_LEVEL,
   WORKER_IDENTITY_LEVEL,
@@ -40,6 +41,7 @@ import { COORDINATOR_CHANGE, harmlessBecause, unprotected } from "../../base/req
 import { sentence } from "../../base/text/sentence.ts";
 import { groupNoun, topicNoun } from "../nouns.ts";
 import { versionedJob } from "./job_versions.ts";
+import { namedLargeValue } from "./large_values.ts";
 
 /**
  * The header that holds the time before which a job must not be delivered, in milliseconds since
@@ -304,6 +306,8 @@ const job = t.record({
   /** In a workflow, the number of steps and waits that the job had at its last interruption. */
   interruptedAfter: t.since(WORKFLOWS_LEVEL, t.nullable(t.whole), null),
   versioned: t.since(WORKFLOW_VERSIONS_LEVEL, t.nullable(versionedJob), null),
+  /** The steps whose values `steps` omits. The worker must read them before it runs the handler. */
+  largeValues: t.since(LARGE_VALUES_LEVEL, t.nullable(t.list(namedLargeValue)), null),
 }, {
   toList: (
     job,
@@ -323,6 +327,7 @@ const job = t.record({
     job.isInWait,
     job.interruptedAfter,
     job.versioned,
+    job.largeValues,
   ],
   fromList: (values) => ({
     sharePartition: values[0],
@@ -340,6 +345,7 @@ const job = t.record({
     isInWait: values[12],
     interruptedAfter: values[13],
     versioned: values[14],
+    largeValues: values[15],
   }),
 });
 export type WorkJob = t.Decoded<typeof job>;
@@ -405,6 +411,8 @@ export const workMethod = omittingLaterFields(
       knowsFailures: t.since(WORKFLOWS_LEVEL, t.flag, false),
       /** The version of the worker's workflow, or 0 if it has none. */
       version: t.since(WORKFLOW_VERSIONS_LEVEL, t.whole, 0),
+      /** Whether the worker may get jobs that have large values. */
+      knowsLargeValues: t.since(LARGE_VALUES_LEVEL, t.flag, false),
     },
     {
       jobs: t.list(job),
@@ -458,6 +466,8 @@ export const workMethod = omittingLaterFields(
       isFair: t.since(PER_KEY_LEVEL, t.flag, false),
       /** A line for the worker's log. Every response repeats it while its cause lasts. */
       warning: t.since(WORKER_WARNINGS_LEVEL, t.nullable(t.text), null),
+      /** Whether the group has steps, and the feature level lets them return large values. */
+      storesLargeValues: t.since(LARGE_VALUES_LEVEL, t.flag, false),
     },
     WORK,
   ),

@@ -29,6 +29,7 @@ import { SimProcess } from "../../../lib/verify/sim/process.ts";
 import { Scheduler } from "../../../lib/verify/sim/scheduler.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
 import { ClusterTime } from "../../../lib/consensus/multiraft/time/cluster_time.ts";
+import { ValueHolds } from "../../../lib/coordinator/workflows/values/value_holds.ts";
 
 /** A worker's first request, for all available jobs. */
 export const TAKE = { sequence: 1, maxJobs: 1_000, maxWaitMs: 1_000 };
@@ -120,6 +121,7 @@ export class WorkWorld extends VirtualTime {
       level: () => this.level,
       clusterLevel: () => Math.max(this.level, this.clusterLevel),
       scanBudget: new ScanBudget(clock),
+      valueHolds: new ValueHolds(),
       propose: async (command) => {
         const fault = this.fault();
         await sleep(clock, this.entryMs);

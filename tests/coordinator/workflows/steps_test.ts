@@ -115,28 +115,34 @@ Deno.test("a signal may precede its wait, is consumed by it, and finds a job who
   }));
 
 Deno.test("a dead job keeps its steps for a retry, and a value past a limit makes a job dead", () =>
-  scenario(async ({ client }) => {
-    const queue = client.queue("q", { steps: true, retries: 0 });
-    const [runs, dead] = [[], []];
-    let isBroken = true;
-    const worker = queue.process(async (job) => {
-      await job.step("first", () => runs.push(job.data));
-      if (job.data === "large") await job.step("value", () => "x".repeat(270_000)).catch(() => {});
-      for (let at = 0; job.data === "many"; at += 1) {
-        await job.step(`${at}`, () => "x".repeat(60_000));
-      }
-      assert(!isBroken);
-    }, { onError() {}, onDead: (_, { data }) => dead.push(data) });
-    await failure((await queue.add("large")).result(), "job_failed", "limit of 262144 bytes");
-    await failure((await queue.add("many")).result(), "job_failed", "at most 524,288 bytes");
-    const job = await queue.add("broken");
-    await failure(job.result(), "job_failed");
-    isBroken = false;
-    await queue.retry(job.address);
-    await job.result();
-    await worker.stop();
-    assertEquals([runs, dead], [["large", "many", "broken"], ["large", "many", "broken"]]);
-  }));
+  scenario(
+    async ({ client }) => {
+      const queue = client.queue("q", { steps: true, retries: 0 });
+      const [runs, dead] = [[], []];
+      let isBroken = true;
+      const worker = queue.process(async (job) => {
+        await job.step("first", () => runs.push(job.data));
+        if (job.data === "large") {
+          await job.step("value", () => "x".repeat(4_200_000)).catch(() => {});
+        }
+        for (let at = 0; job.data === "many"; at += 1) {
+          await job.step(`${at}`, () => "x".repeat(60_000));
+        }
+        assert(!isBroken);
+      }, { onError() {}, onDead: (_, { data }) => dead.push(data) });
+      await failure((await queue.add("large")).result(), "job_failed", "limit of 4194304 bytes");
+      await failure((await queue.add("many")).result(), "job_failed", "at most 1,000,000 bytes");
+      const job = await queue.add("broken");
+      await failure(job.result(), "job_failed");
+      isBroken = false;
+      await queue.retry(job.address);
+      await job.result();
+      await worker.stop();
+      assertEquals([runs, dead], [["large", "many", "broken"], ["large", "many", "broken"]]);
+    },
+    undefined,
+    { limits: { valueBytesPerJob: 1_000_000 } },
+  ));
 
 Deno.test("mistakes in a handler fail its attempt with an error that names them", () =>
   scenario(async ({ client }) => {

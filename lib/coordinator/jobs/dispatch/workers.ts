@@ -109,6 +109,7 @@ export type AssignedJob = WorkJob & {
   isInWait: boolean;
   interruptedAfter: number | null;
   versioned: WorkJob["versioned"];
+  largeValues: WorkJob["largeValues"];
 };
 
 export function jobOf(
@@ -133,6 +134,7 @@ export function jobOf(
     isInWait: false,
     interruptedAfter: null,
     versioned: null,
+    largeValues: null,
   };
 }
 

@@ -6,7 +6,7 @@ import type { DetailsState, EntryStep, HistoryEntry } from "../../../protocol/jo
 import { idIn } from "../dispatch/job_headers.ts";
 import type { StoredResult } from "../results/group_results.ts";
 import { dateOrNull } from "../results/result_batch.ts";
-import type { StoredStep } from "../../workflows/job_record.ts";
+import { hasLargeValues, type StoredStep } from "../../workflows/job_record.ts";
 import type { SharePartition, WorkGroup } from "../table/work_group.ts";
 import type { DetailsBuffer, JobDetails } from "./details_buffer.ts";
 
@@ -75,10 +75,14 @@ export function entryFor(
   };
 }
 
-/** Every attempt but the last has failed, so errors that the group did not keep can be counted. */
+/**
+ * Every attempt but the last has failed, so errors that the group did not keep can be counted. Large
+ * values are deleted with their job, and no entry has them.
+ */
 function stateOfDetails({ attempts }: StoredResult, details: JobDetails | null): DetailsState {
   if (details === null) return "missing";
-  return details.errors.length < attempts - 1 ? "shortened" : "kept";
+  const isShortened = details.errors.length < attempts - 1 || hasLargeValues(details.record);
+  return isShortened ? "shortened" : "kept";
 }
 
 function stepWithDates(step: StoredStep, dateOf: (timeMs: LogMs) => DateMs): EntryStep {

@@ -42,11 +42,12 @@ export class JobAssignment {
     const { queues: { waitingRequests }, steps: { postponedJobs } } = this.options;
     const needsOrder = ({ request }: PendingRequest) =>
       request.version !== waitingRequests[0].request.version ||
-      (request.knowsSteps && !request.knowsFailures && postponedJobs.hasFailures(request.group));
+      (request.knowsSteps && postponedJobs.missingAbilityOf(request) !== null);
     if (!waitingRequests.some(needsOrder)) return waitingRequests;
     return waitingRequests.toSorted((left, right) =>
       right.request.version - left.request.version ||
-      Number(right.request.knowsFailures) - Number(left.request.knowsFailures)
+      Number(right.request.knowsFailures) - Number(left.request.knowsFailures) ||
+      Number(right.request.knowsLargeValues) - Number(left.request.knowsLargeValues)
     );
   }
 

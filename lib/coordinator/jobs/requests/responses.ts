@@ -153,6 +153,7 @@ export class Responses {
       log: this.logOf(settings.history?.logTopic ?? null, jobs),
       isFair: Boolean(settings.perKey),
       warning: settings.steps ? this.warningFor(request, nowMs) : null,
+      storesLargeValues: settings.steps && this.options.steps.values.isSupported,
     });
   }
 

@@ -3,6 +3,7 @@
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import {
   CHILD_TIMEOUTS_LEVEL,
+  LARGE_VALUES_LEVEL,
   LATE_SIGNALS_LEVEL,
   levelTooLowError,
   REPAIRABLE_CHILDREN_LEVEL,
@@ -38,7 +39,7 @@ import type { GroupMachine } from "../../machine.ts";
 import type { SharePartition } from "../../jobs/table/work_group.ts";
 import { bytesOfEnding, bytesOfEndMessages, stepNamed } from "../job_record.ts";
 import type { ChildOrigin } from "../step_batch.ts";
-import { isUnfinished, ownerOf } from "../step_context.ts";
+import { isUnfinished, ownerOfAddress } from "../step_context.ts";
 import { actionOf, FENCED, refused } from "../step_tracker.ts";
 import { timelinePage, withoutMessage } from "../step_views.ts";
 import { serveChildStates, withDeadChildren } from "./child_states.ts";
@@ -85,9 +86,7 @@ export function serveSteps(options: StepServiceOptions): void {
     await group.coordinator.confirmLeadership();
     const context = group.current();
     const { machine } = group.partition;
-    const owner = address.raftGroupId === null
-      ? ownerOf(machine, { ...address, group: group.name })
-      : context.group.sharePartitions.get(address.raftGroupId);
+    const owner = ownerOfAddress(machine, group.name, address);
     const record = owner && machine.records.get(owner.number, address.offset);
     const whole = timelinePage(record, from, context);
     const mayConsume = owner && options.access.allows(group.call.principal, "consume", owner.topic);
@@ -160,7 +159,9 @@ async function checkedStep(
   try {
     if (!machine.group(group.name)!.settings.steps) throw stepsDisabledError(action, group.name);
     const request = normalized(given, name, action);
-    if (request.version > 0 || request.refuseLate) requireOptions(options, group, request, action);
+    if (request.version > 0 || request.refuseLate || request.upload) {
+      requireOptions(options, group, request, action);
+    }
     const isRepeated = stepNamed(machine.records.get(sharePartition, offset), name) !== undefined;
     if (isRepeated && !request.sendsWithSave) {
       return {
@@ -255,6 +256,7 @@ function normalized(request: StepRequest, name: string, action: string): StepReq
   }
   const error = kind === "step" && request.error ? clippedStepError(request.error) : null;
   const isSuccess = kind === "step" && error === null;
+  const upload = isSuccess ? request.upload : null;
   return {
     ...request,
     name,
@@ -264,12 +266,13 @@ function normalized(request: StepRequest, name: string, action: string): StepReq
     repairable: kind === "children" && request.repairable,
     reportsPermanent: kind === "children" && request.reportsPermanent,
     restartsTimeout: !hasDeadline && request.restartsTimeout,
-    value: isSuccess || isRestart || kind === "cursor" ? request.value : null,
+    value: (isSuccess && !upload) || isRestart || kind === "cursor" ? request.value : null,
     runMs: kind === "step" ? request.runMs : 0,
     forMs: hasDeadline ? forMs : null,
     untilMs: hasDeadline ? untilMs : null,
     signals: kind === "signal" ? signals : [],
     refuseLate: kind === "signal" && request.refuseLate,
+    upload,
     messages: isSuccess || isRestart || kind === "children" || sendsWithSave ? messages : [],
   };
 }
@@ -298,6 +301,9 @@ function laterOptionOf(request: StepRequest) {
     act: "create children",
     feature,
   });
+  if (request.upload) {
+    return { needed: LARGE_VALUES_LEVEL, act: "store a step", feature: "its large value" };
+  }
   if (request.refuseLate) {
     return { needed: LATE_SIGNALS_LEVEL, act: "begin a wait", feature: "refusing late signals" };
   }

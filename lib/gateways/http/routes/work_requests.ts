@@ -59,6 +59,7 @@ export function sendWorkRequest(
     knowsSteps: true,
     acceptsEarly: false,
     knowsFailures: exchange.headers["trilog-knows-failures"] === "true",
+    knowsLargeValues: false,
     version: work.maxJobs ? exchange.parameters.optionalWhole("version") ?? 0 : 0,
     ...work,
     group,

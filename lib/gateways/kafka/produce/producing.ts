@@ -347,7 +347,7 @@ export function partitionFor(
 ): ServedPartition {
   requirePermission(context, right, topic);
   const partition = host.served(topic, index);
-  if (partition instanceof ServedPartition) return partition;
+  if (partition instanceof ServedPartition && !partition.holdsValues) return partition;
   if (partition !== undefined) throw internalTopicError();
   const reason = "this broker has no replica of the partition";
   throw new TrilogError("not_leader", `Cannot serve ${topic}/${index}: ${reason}`);

@@ -422,6 +422,7 @@ class ShareRequests {
       progress: null,
       knowsSteps: false,
       knowsFailures: false,
+      knowsLargeValues: false,
       version: 0,
       acceptsEarly: false,
       settings: isFirstRequest ? await initialSettings(this.host, group) : UNCHANGED_SETTINGS,

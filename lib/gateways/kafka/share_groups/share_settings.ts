@@ -123,6 +123,7 @@ export async function changeShareGroup(
     progress: null,
     knowsSteps: false,
     knowsFailures: false,
+    knowsLargeValues: false,
     version: 0,
     acceptsEarly: false,
   };

@@ -12,7 +12,10 @@ const KIB = 1024;
 
 type Range = readonly [low: number, high: number];
 
-type DrawnName = Exclude<keyof ServerLimits, "historyItems" | "checkpointLogBytes">;
+type DrawnName = Exclude<
+  keyof ServerLimits,
+  "historyItems" | "checkpointLogBytes" | "valueBytesPerJob"
+>;
 
 /** The ranges of the tiny and the small values. Even a tiny value leaves room for one item. */
 const RANGES: Readonly<Record<DrawnName, readonly [tiny: Range, small: Range]>> = {

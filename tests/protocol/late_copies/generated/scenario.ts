@@ -61,6 +61,17 @@ async function runWorkflow(stage: Stage): Promise<void> {
   await report(stage, "parent", "wait", { name: "b", signals: ["go"] });
 }
 
+async function storeLargeValue(stage: Stage): Promise<void> {
+  const agent = stage.client.workflow("agent", { version: 1, history: false });
+  const worker = agent.process(async (job) => {
+    await job.step("page", () => "x".repeat(300_000));
+    await job.waitFor("go");
+  }, { stopOnSignal: false });
+  const job = await agent.add(1, { id: "a" });
+  while ((await job.status()).state !== "suspended") await stage.sleep(100);
+  await worker.stop();
+}
+
 async function consume(stage: Stage): Promise<void> {
   const topic = "log";
   await stage.send("POST /topics", topic, { name: topic });
@@ -135,7 +146,9 @@ async function administer(stage: Stage): Promise<void> {
 
 export async function runScenario(world: World, stage: Stage): Promise<void> {
   await backUpAndRestore(world, stage);
-  for (const part of [runWorkflow, consume, useSqs, administer]) await world.settle(part(stage));
+  for (const part of [runWorkflow, storeLargeValue, consume, useSqs, administer]) {
+    await world.settle(part(stage));
+  }
   await world.cluster.run(2_000);
 }
 
@@ -150,6 +163,7 @@ export function observe(stage: Stage): Promise<unknown> {
       stage.send("GET /groups/{group}/jobs", name)
     ),
     stage.send("GET /groups/{group}/results", "saved"),
+    stage.send("GET /groups/{group}/job/timeline", "agent", { id: "a" }),
     stage.send("GET /kv/{key}", "saved"),
     stage.send(protocol.listGroupsMethod, ""),
     stage.send(protocol.describeGroupMethod, "log").then((group) => groupProgress(client, group)),

@@ -180,6 +180,7 @@ const EMPTY_REQUEST = {
   progress: null,
   knowsSteps: false,
   knowsFailures: false,
+  knowsLargeValues: false,
   version: 0,
   acceptsEarly: false,
 };

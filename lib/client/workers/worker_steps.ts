@@ -1,0 +1,68 @@
+/** A worker reads the large values of its jobs, and stores their steps, through this class. */
+
+import { toTrilogError } from "../../base/errors.ts";
+import type { StepRequest, StepResponse, WorkJob } from "../../protocol/mod.ts";
+import { FENCED, StepSender } from "../workflows/step_sender.ts";
+import {
+  lostValueError,
+  needsUpload,
+  type ReadValues,
+  ValueTransfers,
+} from "../workflows/value_transfers.ts";
+import type { Job } from "./job.ts";
+import type { WorkAccess } from "./work_options.ts";
+
+/** A lease is renewed after a third of its time, so a piece that takes this share never ends it. */
+const PIECE_SHARE_OF_LEASE = 1 / 8;
+const MAX_PIECE_MS = 1_000;
+
+export class WorkerSteps {
+  private readonly sender: StepSender;
+  private readonly transfers: ValueTransfers;
+  /** The jobs of which a request has failed, so that a repeated step may find another value stored. */
+  private readonly jobsInDoubt = new WeakSet<Job>();
+
+  constructor(private readonly access: WorkAccess, group: string) {
+    this.sender = new StepSender(access, group);
+    this.transfers = new ValueTransfers(access, group);
+  }
+
+  adoptLease(leaseMs: number): void {
+    this.transfers.pieceMs = Math.min(MAX_PIECE_MS, PIECE_SHARE_OF_LEASE * leaseMs);
+  }
+
+  readValues(delivered: WorkJob, isAbandoned: () => boolean): Promise<ReadValues> {
+    return this.transfers.read({ job: delivered, isAbandoned }, delivered.largeValues!);
+  }
+
+  /** Resolves with the coordinator's response, whose `value` is the stored one even if it is large. */
+  async store(request: StepRequest, job: Job, isAbandoned: () => boolean): Promise<StepResponse> {
+    try {
+      const first = needsUpload(request) ? null : await this.sender.store(request, isAbandoned);
+      const response = first === null || first.error?.code === "upload_needed"
+        ? await this.storeUploaded(request, job, isAbandoned)
+        : first;
+      if (!response.largeValue) return response;
+      // A repeated request can find its own value moved. Reading it would let later steps overtake it.
+      if (!this.jobsInDoubt.has(job)) return { ...response, value: request.value };
+      const value = { name: request.name, ...response.largeValue };
+      const { texts, stop } = await this.transfers.read({ job: request, isAbandoned }, [value]);
+      if (stop?.status === "lost") throw lostValueError(stop.name);
+      return stop === null ? { ...response, value: texts.get(value.name)! } : FENCED;
+    } catch (thrown) {
+      this.jobsInDoubt.add(job);
+      throw toTrilogError(thrown);
+    }
+  }
+
+  private storeUploaded(request: StepRequest, job: Job, isAbandoned: () => boolean) {
+    // The step has finished its work, so a slow link must not make it time out.
+    const onPiece = () => request.restartsTimeout && job.timeout?.restart();
+    return this.transfers.storeUploaded(
+      { job: request, isAbandoned, onPiece },
+      request,
+      this.access.newRequestId(),
+      (uploaded) => this.sender.store(uploaded, isAbandoned),
+    );
+  }
+}
