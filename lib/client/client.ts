@@ -297,7 +297,9 @@ export class Client {
     const client = new Client(withEnvironment(options));
     try {
       deadlineMs ??= Math.min(REQUEST_TIMEOUT_MS, client.timeoutMs ?? Infinity);
-      await client.link.metadata.fetchBestAvailable(deadlineMs);
+      const { metadata } = client.link;
+      if (client.isApplication) await metadata.discover(deadlineMs);
+      else await metadata.fetchBestAvailable(deadlineMs);
       return client;
     } catch (error) {
       client.close();

@@ -24,6 +24,7 @@ import {
   type MetadataRequest,
   type Method,
   requireMessageLimit,
+  type TopicMetadata,
   type TopicOption,
   topicOptionsMethod,
   UNTIL_DONE,
@@ -145,6 +146,17 @@ export class TopicAdmin {
     );
     if (!found) await this.createMissing(name, { ...given, ifNotExists: true });
     return isLatest;
+  }
+
+  /** Returns the topics if all exist, and otherwise null. It trusts the managers as `ensure` does. */
+  async findAll(names: readonly string[]): Promise<readonly TopicMetadata[] | null> {
+    const wanted = [...new Set(names)];
+    const { found } = await findDuringOutage(async (consistency, timeoutMs) => {
+      const request = { topics: wanted, consistency };
+      const { topics } = await this.access.managers.request(metadataMethod, request, timeoutMs);
+      return topics.length === wanted.length && !wanted.includes(COORDINATOR_TOPIC) ? topics : null;
+    });
+    return found;
   }
 
   private async createMissing(name: string, given: CreateTopicOptions): Promise<boolean> {

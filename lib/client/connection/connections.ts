@@ -3,6 +3,7 @@
  * options.
  */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import type { Random } from "../../base/prng.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import { rejectForApplication } from "../application_wording.ts";
@@ -13,7 +14,10 @@ import {
   tokenCredential,
   userCredential,
 } from "../../consensus/net/handshake/keys.ts";
-import { MappedRpcClient } from "../../consensus/net/addresses/mapped_client.ts";
+import {
+  type MappedClientOptions,
+  MappedRpcClient,
+} from "../../consensus/net/addresses/mapped_client.ts";
 import type { RpcClient } from "../../consensus/net/rpc_client.ts";
 import { TlsSockets } from "../../consensus/net/tls/tls.ts";
 import type { ClientOptions } from "../client_options.ts";
@@ -27,9 +31,25 @@ interface ConnectionOwner {
   readonly isApplication: boolean;
 }
 
+/** A client with a longer bootstrap list would open many connections that it never uses. */
+const MAX_EAGER_DIALS = 7;
+
 class ApplicationConnections extends MappedRpcClient {
+  /** The addresses that are dialled together with the first call, whose successors may need them. */
+  private readonly undialled: string[];
+
+  constructor(options: MappedClientOptions) {
+    super(options);
+    this.undialled = options.bootstrap.length > MAX_EAGER_DIALS ? [] : [...options.bootstrap];
+  }
+
   override call(...request: Parameters<RpcClient["call"]>): ReturnType<RpcClient["call"]> {
-    return super.call(...request).catch(rejectForApplication);
+    const response = super.call(...request).catch(rejectForApplication);
+    if (this.undialled.length === 0) return response;
+    for (const address of this.undialled.splice(0)) {
+      this.connect(address).catch(ignoreBecause("a call to that server reports it"));
+    }
+    return response;
   }
 }
 

@@ -14,6 +14,11 @@ import { ClusterRestoredError, type Succession } from "./succession.ts";
 import { failureOf, isConclusive } from "./unknown_outcomes.ts";
 import { LeaderTracker } from "./leader_tracker.ts";
 import { callEncoded, type Calls } from "../../protocol/calls.ts";
+import {
+  COORDINATOR_TOPIC,
+  metadataUpdateMethod,
+  type MetadataUpdateRequest,
+} from "../../protocol/mod.ts";
 import type { Method } from "../../protocol/method.ts";
 import { RequestAttempts } from "./request_attempts.ts";
 import type { ReceivedRequest } from "../../base/requests/received_request.ts";
@@ -173,6 +178,7 @@ export class Managers {
         this.caller.call(address, name, params, {
           ...options,
           latestMs,
+          isPublic: isDiscovery(method, request),
           signal: aborted.signal,
           onCancelledUnsent: () => unsent.add(address),
         }),
@@ -233,6 +239,13 @@ export class Managers {
     }
     return await pending;
   }
+}
+
+/** Whether a request asks only for the servers and the coordinators, and so reveals no name. */
+function isDiscovery({ name }: { readonly name: string }, request: unknown): boolean {
+  if (name !== metadataUpdateMethod.name) return false;
+  const { topics } = request as MetadataUpdateRequest;
+  return topics.length === 1 && topics[0] === COORDINATOR_TOPIC;
 }
 
 /**

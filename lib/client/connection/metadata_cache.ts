@@ -131,6 +131,13 @@ export class MetadataCache {
     return timeMs - this.updatedAtMs < 2 * MAX_AGE_MS;
   }
 
+  /** Makes a client's first request. The coordinators are included, since most next calls need them. */
+  async discover(deadlineMs: number): Promise<void> {
+    this.topicsInUse.add(COORDINATOR_TOPIC);
+    this.unfetched.add(COORDINATOR_TOPIC);
+    await this.fetchBestAvailable(deadlineMs);
+  }
+
   /** Fetches a topic that has just come into use. */
   private async lookUp(name: string, deadlineMs: number): Promise<TopicMetadata> {
     const endMs = this.clock.monotonicMs() + deadlineMs;

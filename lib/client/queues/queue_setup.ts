@@ -10,7 +10,7 @@ import {
   withMessage,
 } from "../../base/errors.ts";
 import { isUnsupportedVersion } from "../../base/levels.ts";
-import { describeWorkMethod, type WorkSettings } from "../../protocol/mod.ts";
+import { describeWorkMethod, type WorkDescription, type WorkSettings } from "../../protocol/mod.ts";
 import type { QueueAccess } from "./queue_access.ts";
 import { callCoordinatorOf, isCoordinatorTopicMissing } from "../connection/coordinators.ts";
 import { restoreInstead, UNDELETE_PAGE } from "../connection/missing_topics.ts";
@@ -22,6 +22,7 @@ import { sendConfiguration } from "../jobs/group_configuration.ts";
 import { limitsForEarlierServers, settingsRequestOf } from "../jobs/job_group_options.ts";
 import { omissionLines, omittedSettings, withResets } from "../jobs/omitted_settings.ts";
 import type { QueueSettings } from "./queue_types.ts";
+import { isConfigured, surveyTopics } from "./queue_survey.ts";
 import { queueError } from "./queue_errors.ts";
 import { type QueueKind, queueWording } from "../../protocol/jobs/queue_terms.ts";
 import type { JobRetryOptions } from "../jobs/job_types.ts";
@@ -63,20 +64,23 @@ export async function topicsOfGroup(client: QueueAccess, group: string): Promise
   return (await visibleGroup(client, group))?.topics ?? [];
 }
 
+interface VisibleGroup {
+  readonly topics: string[];
+  readonly lanes: WorkDescription["lanes"];
+  readonly settings: WorkSettings | null;
+}
+
 /** Returns null if the user may not see the group. A missing group has no topics and no settings. */
-function visibleGroup(
-  client: QueueAccess,
-  group: string,
-): Promise<{ topics: string[]; settings: WorkSettings | null } | null> {
+function visibleGroup(client: QueueAccess, group: string): Promise<VisibleGroup | null> {
   const limited = limitedOf(client);
   return callCoordinatorOf(limited, group, describeWorkMethod, { group }, CONFIGURE_TIMEOUT_MS)
     .then(
-      ({ lanes, settings }) => ({ topics: lanes.map(({ topic }) => topic), settings }),
+      ({ lanes, settings }) => ({ topics: lanes.map(({ topic }) => topic), lanes, settings }),
       (thrown) => {
         const { code } = toTrilogError(thrown);
         if (code === "not_authorized") return null;
         if (code === "no_such_group" || isCoordinatorTopicMissing(thrown)) {
-          return { topics: [], settings: null };
+          return { topics: [], lanes: [], settings: null };
         }
         throw thrown;
       },
@@ -101,6 +105,7 @@ export class QueueSetup {
   private createdIn: QueueAccess | null = null;
   /** Whether the last check found no work group. It is false if the user may not see the group. */
   private wasGroupMissing = false;
+  private wasCreated = false;
   private staleReads = 0;
 
   /** Throws `invalid_argument` for invalid settings. */
@@ -150,9 +155,7 @@ export class QueueSetup {
   /** Like {@link create}, but always checks, and rejects if the user lacks a permission. */
   async createOrFail(): Promise<void> {
     await this.requireOwnGroup();
-    await this.createTopic();
-    await this.createOutputTopics();
-    await this.configure(this.request, true);
+    await this.createParts();
   }
 
   /** Throws `invalid_argument` if one of the work group's topics is not its own. */
@@ -183,7 +186,7 @@ export class QueueSetup {
       let hasTopics = false;
       const { staleReads } = this;
       try {
-        const current = await this.requireOwnGroup();
+        const current = (await this.requireOwnGroup())?.settings ?? null;
         const defaults = storedWorkflowDefaults(settings, current);
         // A request whose response was lost may have reset the settings already.
         if (omitted.length === 0) omitted = omittedSettings(settings, current);
@@ -232,9 +235,29 @@ export class QueueSetup {
     }
   }
 
+  private async createParts(): Promise<void> {
+    await this.createTopic();
+    await this.createOutputTopics();
+    await this.configure(this.request, true);
+  }
+
+  /** Makes the checks of {@link createOrFail} at the same time, and returns whether nothing is missing. */
+  private async isComplete(): Promise<boolean> {
+    const { client, topic, outputTopics, request: { limits } } = this;
+    const surveying = surveyTopics(client, topic, outputTopics, Boolean(limits.workflow));
+    const group = await this.requireOwnGroup();
+    // A user who may not see the group may not configure it either.
+    if (group === null) return (await surveying).topic !== null;
+    const { lanes, settings } = group;
+    return settings !== null && isConfigured({ lanes, settings }, await surveying, limits);
+  }
+
   private async createMissing(): Promise<void> {
     try {
-      await this.createOrFail();
+      // A later check follows a deletion, after which the group may still list the deleted partitions.
+      if (this.wasCreated) await this.createOrFail();
+      else if (!await this.isComplete()) await this.createParts();
+      this.wasCreated = true;
     } catch (thrown) {
       const error = toTrilogError(thrown);
       const isRefused = underlyingRefusal(error).code === "not_authorized";
@@ -253,16 +276,17 @@ export class QueueSetup {
 
   /**
    * Refuses to take over a group that another application runs on other topics. The queue would
-   * change that group's settings, and would count and cancel its jobs. Returns the group's settings.
+   * change that group's settings, and would count and cancel its jobs. Returns the group.
    */
-  private async requireOwnGroup(): Promise<WorkSettings | null> {
-    const { topics, settings = null } = await visibleGroup(this.client, this.name) ?? {};
+  private async requireOwnGroup(): Promise<VisibleGroup | null> {
+    const group = await visibleGroup(this.client, this.name);
+    const topics = group?.topics;
     this.wasGroupMissing = topics?.length === 0;
-    if (topics?.includes(this.topic)) return settings;
+    if (topics?.includes(this.topic)) return group;
     this.requireNoOtherTopic("use", topics ?? []);
     // An existing subscription is not checked, so that a queue created by mistake stops nothing.
     if (this.source !== null) await requireNoQueue(this.client, this.topic);
-    return settings;
+    return group;
   }
 
   /** A queue needs no warning, because its first worker also runs the earlier jobs. */
@@ -289,10 +313,12 @@ export class QueueSetup {
     });
   }
 
+  private get outputTopics(): string[] {
+    return [this.settings.deadLetters, this.settings.outcomes].flatMap((topic) => topic || []);
+  }
+
   private async createOutputTopics(): Promise<void> {
-    for (const topic of [this.settings.deadLetters, this.settings.outcomes]) {
-      if (topic) await this.ensure(topic, {});
-    }
+    for (const topic of this.outputTopics) await this.ensure(topic, {});
   }
 
   private async ensure(topic: string, options: CreateTopicOptions): Promise<void> {

@@ -86,6 +86,11 @@ export abstract class Link<Options extends LinkOptions = LinkOptions> {
   protected abstract failed(error: TrilogError, refusalSource: RefusalSource): void;
   /** Handles a received frame. Throwing closes the connection. */
   protected abstract onFrame(frame: readonly Packable[]): void;
+  /**
+   * Called when the proof has been sent, a round trip before `opened`. The other side has not proved
+   * its identity or its feature level yet.
+   */
+  protected onProofSent(_connection: Connection, _level: number): void {}
   /** Called after a read that has ended in the middle of a frame. */
   protected onPartialFrame(): void {}
   /** Called when the connection has ended, except through {@link disconnect}. */
@@ -178,7 +183,10 @@ export abstract class Link<Options extends LinkOptions = LinkOptions> {
         this.keepOnly(dial);
         const step = await dial.handshake.receive(payload);
         if (this.inFlight !== dial) return;
-        if ("proof" in step) return void dial.connection!.send(step.proof);
+        if ("proof" in step) {
+          dial.connection!.send(step.proof);
+          return this.onProofSent(dial.connection!, dial.handshake.level);
+        }
         if (step.refusal === null) this.admit(dial, step.identity!);
         else dial.fail(step.refusal, step.refusedByPeer ? "peer" : null);
       },

@@ -125,12 +125,15 @@ export class MappedRpcClient extends RpcClient {
       }
       options.checkLevel?.(level);
     };
-    return this.callUnchecked(route, method, params, { ...options, checkLevel }).catch((thrown) => {
-      // No call waits for this search, because a server that had a route is most likely just down.
-      const mayHaveMoved = this.isMapped && !this.settings.bootstrap.includes(address);
-      if (mayHaveMoved && toTrilogError(thrown).code === "unavailable") void this.search(address);
-      throw thrown;
-    });
+    const isPublic = options.isPublic && route === address;
+    return this.callUnchecked(route, method, params, { ...options, checkLevel, isPublic }).catch(
+      (thrown) => {
+        // No call waits for this search, because a server that had a route is most likely just down.
+        const mayHaveMoved = this.isMapped && !this.settings.bootstrap.includes(address);
+        if (mayHaveMoved && toTrilogError(thrown).code === "unavailable") void this.search(address);
+        throw thrown;
+      },
+    );
   }
 
   /** Whether the connection to `route` is open and ends at the server that advertises `address`. */

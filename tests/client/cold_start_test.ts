@@ -1,0 +1,91 @@
+/**
+ * These tests count the round trips from a new client to its first stored job. Each takes 150 ms of
+ * virtual time, beside which the servers' own times vanish. A connection begins with two, for TCP and TLS.
+ */
+
+import { assertEquals, assertRejects } from "@std/assert";
+import { TrilogError } from "../../lib/base/errors.ts";
+import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
+import { Client } from "../../lib/client/client.ts";
+import type { ClientOptions } from "../../lib/client/client_options.ts";
+import { identityFrom } from "../../lib/verify/sim/deployment/machine.ts";
+import { SlowLink } from "../support/slow_link.ts";
+import { VirtualCluster } from "../support/virtual_cluster.ts";
+
+const ROUND_TRIP_MS = 150;
+
+async function start(level = HIGHEST_LEVEL) {
+  const cluster = await VirtualCluster.start(1, {}, level);
+  const { clock, sockets, random, client: near } = cluster.program;
+  const link = new SlowLink(clock, sockets);
+  link.handshakeRoundTrips = 2;
+  link.up.delayMs = link.down.delayMs = ROUND_TRIP_MS / 2;
+  const options = (first = 0): ClientOptions => {
+    const managers = cluster.deployment.peers.map(({ address }) => address);
+    const brokers = cluster.deployment.brokers.map(({ address }) => address);
+    return {
+      bootstrap: [...managers.slice(first), ...managers.slice(0, first), ...brokers],
+      clock,
+      random: random.fork(),
+      newRequestId: () => identityFrom(random),
+      sockets: link,
+    };
+  };
+  const roundTrips = async (work: () => Promise<unknown>) => {
+    await cluster.run(2_000);
+    const startMs = cluster.nowMs;
+    await cluster.settle(work());
+    return Math.round((cluster.nowMs - startMs) / ROUND_TRIP_MS);
+  };
+  return { cluster, near, options, roundTrips };
+}
+
+const FIRST_ADDS: Record<string, (client: Client) => Promise<unknown>> = {
+  "a queue": (client) => client.queue("plain").add(1),
+  "a queue with an id": (client) => client.queue("plain").add(1, { id: client.newRequestId() }),
+  "a queue with dead letters": (client) => client.queue("careful", { deadLetters: "dead" }).add(1),
+  "a workflow": (client) => client.workflow("orders").add(1),
+};
+
+for (const level of [HIGHEST_LEVEL, 8]) {
+  Deno.test(`a new client stores its first job in six round trips (level ${level})`, async () => {
+    const { cluster, near, options, roundTrips } = await start(level);
+    for (const [name, add] of Object.entries(FIRST_ADDS)) {
+      await cluster.settle(add(near));
+      // At most one of the three managers is the leader.
+      for (const first of [0, 1, 2]) {
+        const counts = [
+          await roundTrips(async () => await add(await Client.connect(options(first)))),
+          await roundTrips(() => add(Client.unconnected(options(first)))),
+        ];
+        assertEquals(counts, [6, 6], `${name}, from manager ${first}`);
+      }
+    }
+  });
+}
+
+Deno.test("a first add stores nothing if its group reads another topic", async () => {
+  const { cluster, near, options } = await start();
+  await cluster.settle(Promise.all([near.createTopic("mail"), near.createTopic("other")]));
+  await cluster.settle(near.jobs("mail").configure({ topics: ["other"] }));
+  const adding = Client.unconnected(options()).queue("mail").add(1);
+  await assertRejects(() => cluster.settle(adding), TrilogError, "reads topic other");
+  assertEquals(await cluster.settle(near.offset("mail", 0, "latest")), 0);
+});
+
+Deno.test("a first add supplies whichever part of a workflow is missing", async () => {
+  const { cluster, near, options } = await start();
+  const add = () =>
+    cluster.settle(
+      Client.unconnected(options()).workflow("orders", { deadLetters: "dead" }).add(1),
+    );
+  const topics = async () =>
+    new Map((await cluster.settle(near.listTopics())).map((one) => [one.name, one]));
+  await add();
+  await cluster.settle(near.alterTopic("orders", { holdIds: false }));
+  await add();
+  assertEquals((await topics()).get("orders")?.holdIds, true);
+  await cluster.settle(near.deleteTopic("dead"));
+  await add();
+  assertEquals((await topics()).has("dead"), true);
+});
