@@ -288,9 +288,9 @@ export const limits = {
   httpPipelined: 32,
   /** The total size of the HTTP responses that clients have not read yet. */
   httpUnreadBytes: 32 * MIB,
-  /** An HTTP client that has not read its response after this long is disconnected. */
+  /** An HTTP client that has not read the next 256 KiB of a response after this long is disconnected. */
   httpReadMs: 30_000,
-  /** The time for the headers of an HTTP request to arrive, and then for its body. */
+  /** The time for the headers of an HTTP request to arrive, and then for each 32 KiB of its body. */
   httpArrivalMs: 10_000,
   /** The time for which a large HTTP request waits until the server starts to read its body. */
   httpUploadWaitMs: 30_000,

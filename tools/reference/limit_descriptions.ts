@@ -534,11 +534,15 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
       "The response has no jobs. Ask again.",
     ],
     [
-      "Time for the headers of a request to arrive, and then for its body",
+      "Time for the headers of a request to arrive, and then for each 32 KiB of its body",
       `${time(limits.httpArrivalMs)} each, without the time for which the server makes it wait`,
       "The response has status 408.",
     ],
-    ["Time for a client to read a response", time(limits.httpReadMs), "The connection is closed."],
+    [
+      "Time for a client to read each 256 KiB of a response",
+      time(limits.httpReadMs),
+      "The connection is closed.",
+    ],
     [
       "Time for which a connection may be idle",
       time(limits.httpIdleMs),

@@ -66,6 +66,12 @@ export const BENCHMARKS: Scripts = {
     description: "run three servers at a distance, lose each site, and take backups (--only " +
       "PART,...); writes tables of docs/figures/capacity.md",
   },
+  "distance": {
+    script: "tools/bench/distance/run.ts",
+    needsBinary: true,
+    description: "measure the bytes and round trips of both libraries on slow links, beside the " +
+      "earlier build in FOLDER (two minutes); writes a table of docs/figures/capacity.md",
+  },
   "servers": {
     script: "tools/bench/servers.ts",
     needsBinary: true,

@@ -11,6 +11,8 @@
  *     [6, reading, isOneWay]               its pong; the flag is absent unless the reverse dial fails
  *     [7]                                  asks for receipts, from feature level 9 on
  *     [7, position]                        a receipt, with the number of bytes read from the caller
+ *     [8, id]                              asks a caller that gets receipts whether it still awaits
+ *                                          a call, which it confirms with the same frame
  *
  * A failed response has the error's subcode as its result, or else the list of its phrases. Releases
  * up to 0.9.0 refuse a longer error or frame, and accept a subcode only as a bare string. If an error
@@ -33,6 +35,7 @@ export const Channel = {
   ping: 5,
   pong: 6,
   receipt: 7,
+  awaited: 8,
 } as const;
 
 /**

@@ -407,7 +407,7 @@ export class Connection {
    * Closes the connection after an error. A `TrilogError` is reported to the other side, while a
    * failed socket is only closed. A broken invariant in a frame handler ends the process.
    */
-  private fail(thrown: unknown): void {
+  fail(thrown: unknown): void {
     if (thrown instanceof TrilogError) return this.close(thrown);
     if (thrown instanceof AssertionError) throw thrown;
     this.abort(

@@ -39,7 +39,8 @@ import {
 } from "./other_protocols.ts";
 import type { TcpPeers } from "./peers.ts";
 import { Receipts } from "./receipts.ts";
-import { type RpcServer, RpcSession } from "./rpc.ts";
+import { type LargeRequest, type RpcServer, RpcSession } from "./rpc.ts";
+import { SlowArrivals } from "./slow_arrivals.ts";
 import type { Listener, Socket, Sockets } from "./socket.ts";
 import { isReset, tcpSockets } from "./tcp.ts";
 import { isNotTls } from "../../base/tls_rejection.ts";
@@ -500,8 +501,9 @@ class Router implements FrameSink, Client {
   private readonly closing = new AbortController();
   /** The timer that closes the connection if the other side stops sending pings. */
   private pingTimer: Timer | null = null;
-  /** It is null until the other side asks for receipts. */
+  /** Both are null until the other side asks for receipts. */
   private receipts: Receipts | null = null;
+  private slowArrivals: SlowArrivals | null = null;
 
   constructor(
     private readonly mux: Mux,
@@ -545,7 +547,8 @@ class Router implements FrameSink, Client {
   }
 
   get isIdle(): boolean {
-    return this.session.isIdle && this.connection.bufferedBytes === 0;
+    return this.session.isIdle && this.connection.bufferedBytes === 0 &&
+      !this.slowArrivals?.heldBytes;
   }
 
   private get isCutOff(): boolean {
@@ -554,7 +557,8 @@ class Router implements FrameSink, Client {
   }
 
   get bufferedBytes(): number {
-    return this.connection.bufferedBytes + this.connection.chunkBytes;
+    return this.connection.bufferedBytes + this.connection.chunkBytes +
+      (this.slowArrivals?.heldBytes ?? 0);
   }
 
   /**
@@ -586,10 +590,10 @@ class Router implements FrameSink, Client {
               "log in again",
           );
         }
-        if (isLarge || this.release !== null) this.largeRequest(frame, payload.length);
-        else this.session.request(frame);
+        this.request(frame, payload.length);
         break;
       case Channel.cancel:
+        this.slowArrivals?.release(frame[1]);
         this.session.cancel(frame);
         break;
       case Channel.ping:
@@ -597,7 +601,10 @@ class Router implements FrameSink, Client {
         break;
       case Channel.receipt:
         checkFrame(frame, 1);
-        this.receipts ??= new Receipts(this.connection, this.mux.options.clock);
+        this.startReceipts();
+        break;
+      case Channel.awaited:
+        this.slowArrivals?.release(checkFrame(frame, 2)[1], true);
         break;
       case Channel.farewell:
         break;
@@ -620,19 +627,32 @@ class Router implements FrameSink, Client {
     return bulk.pause();
   }
 
-  private largeRequest(frame: readonly Packable[], bytes: number): void {
+  private startReceipts(): void {
+    const { connection, session, mux: { options: { clock } } } = this;
+    this.receipts ??= new Receipts(connection, clock);
+    this.slowArrivals ??= new SlowArrivals(connection, session, this.receipts, clock);
+  }
+
+  private request(frame: readonly Packable[], bytes: number): void {
+    const isReserved = bytes > this.maxRequestBytes || this.release !== null;
+    const large = isReserved ? this.largeRequest(bytes) : undefined;
+    if (!this.slowArrivals?.hold(frame, bytes, large)) this.session.request(frame, large);
+  }
+
+  private largeRequest(bytes: number): LargeRequest {
     const { release } = this;
     this.release = null;
     const refusal = bytes > this.maxRequestBytes
       ? frameTooLarge(bytes, this.maxRequestBytes)
       : null;
-    this.session.request(frame, { refusal, onHandled: () => release?.() });
+    return { refusal, onHandled: () => release?.() };
   }
 
   connectionClosedError(reason: TrilogError): void {
     this.closing.abort();
     this.release?.();
     this.pingTimer?.cancel();
+    this.slowArrivals?.releaseAll();
     this.session.closed(reason);
     this.mux.clients.delete(this);
     const { role, replicaId } = this.identity;

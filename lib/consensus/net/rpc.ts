@@ -164,7 +164,7 @@ export class RpcSession {
   }
 
   /** Send times count from the handshake, so that no two wall clocks have to agree. */
-  private get connectionTimeMs(): number {
+  get connectionTimeMs(): number {
     return Math.round(this.server.stalls.elapsedMs() - this.openedAtMs);
   }
 

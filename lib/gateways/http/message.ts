@@ -60,6 +60,8 @@ export interface HttpRequest {
   readonly isServerStopping?: () => boolean;
   /** Returns a signal that is aborted when the server begins to stop. */
   readonly stopSignal?: (() => AbortSignal) | undefined;
+  /** The time that a slow body took to arrive, if its caller is still waiting, and otherwise 0. */
+  readonly uploadMs?: number;
 }
 
 /** The part of a request that arrives before its body. */

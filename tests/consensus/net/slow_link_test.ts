@@ -7,6 +7,7 @@ import { assert, assertEquals } from "@std/assert";
 import { toTrilogError } from "../../../lib/base/errors.ts";
 import type { Packable } from "../../../lib/base/encoding/msgpack.ts";
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
+import { MAX_AGE_MS } from "../../../lib/base/requests/received_request.ts";
 import { sleep } from "../../../lib/base/time/clock.ts";
 import type { CallOptions } from "../../../lib/consensus/net/rpc_client.ts";
 import { SlowLink } from "../../support/slow_link.ts";
@@ -114,3 +115,20 @@ for (const level of [HIGHEST_LEVEL, 8]) {
     assertEquals(outcome, `deadline_exceeded after ${level === 8 ? 9 : 3} s`);
   });
 }
+
+Deno.test("a request that took a minute to arrive expires only if another copy may exist", async () => {
+  const verdicts: string[] = [];
+  for (const [isRetry, isAwaited] of [[false, true], [true, true], [false, false]]) {
+    using time = new FlowingTime();
+    const { clock, node, link, call } = await connect(time, HIGHEST_LEVEL);
+    link.up.bytesPerMs = 16;
+    node.rpc.handle("add", (_, { received }) => {
+      verdicts.push(received.ageMs! <= MAX_AGE_MS ? "recent" : "expired");
+      return null;
+    });
+    const latestMs = isAwaited ? undefined : clock.monotonicMs() + 5_000;
+    const outcome = call("add", MEGABYTE, { attempt: { id: "a", isRetry, ageMs: 0 }, latestMs });
+    await Promise.all([outcome, sleep(clock, 70_000)]);
+  }
+  assertEquals(verdicts, ["recent", "expired", "expired"]);
+});

@@ -5,7 +5,9 @@ import { displayText, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { parseAddress } from "../../../lib/consensus/net/addresses/address.ts";
 import { clientPolicy } from "../../../lib/consensus/net/handshake/handshake.ts";
-import { success } from "../../../lib/gateways/http/message.ts";
+import { type HttpRequest, success } from "../../../lib/gateways/http/message.ts";
+import { attemptOf } from "../../../lib/gateways/http/server/attempt_headers.ts";
+import type { Connections } from "../../../lib/gateways/http/server/connections.ts";
 import { HttpServer } from "../../../lib/gateways/http/server/system_server.ts";
 import { HttpAdapter } from "../../../lib/gateways/http/server/system_stream.ts";
 import { jsonDialect } from "../../../lib/gateways/sqs/json_dialect.ts";
@@ -15,18 +17,22 @@ import { VirtualClock } from "../../support/virtual_time.ts";
 const MIB = 2 ** 20;
 
 /** Starts a server on a shared port, whose timers run on virtual time. */
-function serve() {
+function serve(respond = (_: HttpRequest) => success({})) {
   const clock = new VirtualClock();
   const node = new TestNode();
-  const server = HttpServer.withoutListener({ clock, handle: () => Promise.resolve(success({})) });
+  const server = HttpServer.withoutListener({
+    clock,
+    handle: (request) => Promise.resolve(respond(request)),
+  });
   node.mux.register(new HttpAdapter(server));
   let requestCount = 0;
   server["server"].on("request", () => requestCount += 1);
   /** Sends the headers of an upload, and resolves when the server has received them. */
-  const begin = async (bytes: number) => {
+  const begin = async (bytes: number, headers = "") => {
     const socket = await Deno.connect(parseAddress(node.address));
     const expected = requestCount + 1;
-    const head = `POST /topics/a/messages HTTP/1.1\r\nHost: x\r\nContent-Length: ${bytes}\r\n\r\n`;
+    const head =
+      `POST /topics/a/messages HTTP/1.1\r\nHost: x\r\n${headers}Content-Length: ${bytes}\r\n\r\n`;
     await socket.write(utf8(head));
     await until(() => requestCount === expected, "the request");
     return socket;
@@ -74,6 +80,61 @@ Deno.test("the time for which a large body waits for its turn does not count aga
   assertEquals(await statusOf(stalled), "408");
   await sendBody(waiting, 9 * MIB);
   assertEquals(await statusOf(waiting), "200");
+});
+
+/** Sends parts of a body, one every six seconds of virtual time. */
+async function trickle(http: ReturnType<typeof serve>, socket: Deno.Conn, parts: number[]) {
+  for (const bytes of parts) {
+    await http.clock.run(6_000);
+    const expected = http.server["bodiesBytes"] + bytes;
+    await sendBody(socket, bytes);
+    await until(() => http.server["bodiesBytes"] >= expected, "the server has read the part");
+  }
+}
+
+Deno.test("a body may take a minute while it moves, and that time is not part of its age", async () => {
+  const ages: (number | null)[] = [];
+  await using http = serve((request) => {
+    for (const isRetry of [false, true]) {
+      const headers = { ...request.headers, "trilog-retry": `${isRetry}` };
+      const effect = { expires: true } as Parameters<typeof attemptOf>[1];
+      ages.push(attemptOf({ ...request, headers }, effect, "", () => http.clock.wallMs()).ageMs);
+    }
+    return success({});
+  });
+  using socket = await http.begin(400_000, "Trilog-Sent-At: 1000\r\n");
+  await trickle(http, socket, Array(10).fill(40_000));
+  await until(() => {
+    void http.clock.run(250);
+    return ages.length > 0;
+  }, "the handler has run");
+  assertEquals(await statusOf(socket), "200");
+  assertEquals([ages[0], ages[1]! > 60_000], [0, true]);
+});
+
+Deno.test("a body that only trickles is refused", async () => {
+  await using http = serve();
+  using socket = await http.begin(400_000);
+  await trickle(http, socket, [40_000, 1_000, 1_000]);
+  await http.clock.run(6_000);
+  assertEquals(await statusOf(socket), "408");
+});
+
+Deno.test("a long response is not cut while its client keeps reading", async () => {
+  await using http = serve(() => success({ text: "x".repeat(24 * MIB) }));
+  using socket = await http.begin(0);
+  const { connections } = http.server as unknown as { connections: Connections };
+  const buffer = new Uint8Array(MIB);
+  // Each 20 seconds it reads 8 MiB, which is more than the kernel's buffers hide from the server.
+  for (let bytes = 0, pauses = 0; bytes < 24 * MIB;) {
+    const count = await socket.read(buffer);
+    if (count === null) throw new Error(`the response was cut after ${bytes} bytes`);
+    bytes += count;
+    if (bytes < (pauses + 1) * 8 * MIB) continue;
+    pauses += 1;
+    await http.clock.run(20_000);
+    connections.closeSlow(http.clock.monotonicMs());
+  }
 });
 
 Deno.test("a large body whose turn does not come is refused as an overload", async () => {

@@ -18,7 +18,7 @@ const EXPIRY_HEADERS = {
   ),
   "Trilog-Sent-At": optional(
     whole,
-    "The time of this attempt, in milliseconds since 1970. If it is over 40 seconds old or over 5 seconds ahead, the attempt fails with `request_expired`, and `time_ms` has the time of the cluster.",
+    "The time of this attempt, in milliseconds since 1970. The time of a slow upload is not counted for a first attempt. If it is over 40 seconds old or over 5 seconds ahead, the attempt fails with `request_expired`, and `time_ms` has the time of the cluster.",
   ),
 };
 

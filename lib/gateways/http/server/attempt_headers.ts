@@ -33,7 +33,7 @@ export function requestIdOf(headers: Headers): string | undefined {
 
 /** `caller` names the authenticated principal, and `nowMs` returns the cluster's time. */
 export function attemptOf(
-  { headers, method, path, query, body }: HttpRequest,
+  { headers, method, path, query, body, uploadMs = 0 }: HttpRequest,
   effect: Effect,
   caller: string,
   nowMs: () => number,
@@ -46,13 +46,15 @@ export function attemptOf(
     /^\d{1,15}$/,
     "a number of milliseconds since 1970",
   );
+  // A script repeats its request unchanged, so any attempt may be a retry unless it denies that.
+  const isRetry = header(headers, "trilog-retry", /^(true|false)$/, "true or false") !== "false";
   return {
     // Programs that share a token may use the same ids, so the whole request is hashed.
     id: given === undefined
       ? ""
       : new RequestHash(caller, given, method, path, query, sha256(body).toHex()).id,
-    // A script repeats its request unchanged, so any attempt may be a retry unless it denies that.
-    isRetry: header(headers, "trilog-retry", /^(true|false)$/, "true or false") !== "false",
-    ageMs: sentAt === undefined ? null : nowMs() - Number(sentAt),
+    isRetry,
+    // A first attempt that its caller still awaits has no other copy, however long it took to arrive.
+    ageMs: sentAt === undefined ? null : nowMs() - Number(sentAt) - (isRetry ? 0 : uploadMs),
   };
 }

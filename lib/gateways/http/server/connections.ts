@@ -121,6 +121,12 @@ export class Connections<Socket extends Closable> {
     }
   }
 
+  /** Records that the operating system has accepted a part of the response. */
+  progressed(socket: Socket, nowMs: number): void {
+    const connection = this.open.get(socket);
+    if (connection?.unread) connection.unread = { ...connection.unread, sinceMs: nowMs };
+  }
+
   /** Records that the operating system has accepted the response, or that it was abandoned. */
   sent(socket: Socket): void {
     const connection = this.open.get(socket);
@@ -129,7 +135,7 @@ export class Connections<Socket extends Closable> {
     connection.unread = null;
   }
 
-  /** Closes connections that have not read their response within `limits.httpReadMs`. */
+  /** Closes connections whose responses have not moved within `limits.httpReadMs`. */
   closeSlow(nowMs: number): void {
     for (const [socket, { unread }] of this.open) {
       if (unread !== null && nowMs - unread.sinceMs > limits.httpReadMs) this.close(socket);

@@ -17,6 +17,9 @@ const CHUNK_OVERHEAD_BYTES = 200;
 const DISCARD_MS = 2_000;
 const DISCARD_BYTES = 64 * 1024 * 1024;
 
+/** A body is late if less than this arrives within `arrivalMs`. A trickle cannot hold memory for ever. */
+const MIN_PROGRESS_BYTES = 32 * 1024;
+
 export const LATE_REQUEST_REASON = "it did not arrive in time";
 
 /** The refusal of a body that arrives too slowly, which has a status of its own. */
@@ -30,7 +33,7 @@ export class LateBodyError extends TrilogError {
 export interface BodyLimits {
   readonly clock: Clock;
   readonly maxBytes: number;
-  /** The time for the body to arrive. It begins when the server starts to read. */
+  /** The time for each `MIN_PROGRESS_BYTES` of the body to arrive. It begins when the server starts to read. */
   readonly arrivalMs: number;
   /** Reserves memory, and returns whether the limit allows it. A refusal frees all of the body's. */
   readonly reserve: (bytes: number) => boolean;
@@ -48,8 +51,14 @@ export function bodyOf(
   let size = 0;
   return new Promise((resolve, reject) => {
     const declaredBytes = Number(request.headers["content-length"] ?? 0);
-    const timer = declaredBytes > 0 || "transfer-encoding" in request.headers
-      ? afterAbout(clock, arrivalMs, () => stop(new LateBodyError()))
+    let checkedSize = 0;
+    const check = () => {
+      if (size - checkedSize < MIN_PROGRESS_BYTES) return stop(new LateBodyError());
+      checkedSize = size;
+      timer = afterAbout(clock, arrivalMs, check);
+    };
+    let timer = declaredBytes > 0 || "transfer-encoding" in request.headers
+      ? afterAbout(clock, arrivalMs, check)
       : null;
     const stop = (error: TrilogError) => {
       timer?.cancel();

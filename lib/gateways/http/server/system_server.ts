@@ -14,7 +14,7 @@ import { awaitedLater } from "../../../base/async/deferred.ts";
 import { logFailure } from "../../../base/logging/failure_log.ts";
 import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { utf8 } from "../../../base/encoding/bytes.ts";
-import type { Clock, Timer } from "../../../base/time/clock.ts";
+import { type Clock, sleep, type Timer, yieldToEventLoop } from "../../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { ByteReservations, type Release } from "../../../base/load/byte_reservations.ts";
 import { limits } from "../../../base/limits.ts";
@@ -65,6 +65,11 @@ const THROTTLE_WAIT_MS = 15_000;
 const SMALL_PART_BYTES = limits.httpUnreadBytes / 2 / limits.httpConnections;
 /** A client that has not read a part after this long no longer delays the other streams. */
 const PART_RESERVATION_MS = 1_000;
+/** A client must read this much of a response within `limits.httpReadMs`. */
+const RESPONSE_PART_BYTES = 256 * 1024;
+/** The time of a slower upload does not count towards the age of its request. */
+const SLOW_UPLOAD_MS = 10_000;
+const CLOSE_WAIT_MS = 250;
 
 /** The address to listen on. */
 interface ListenAddress {
@@ -368,9 +373,14 @@ export class HttpServer {
       ? readBody()
       : this.readInTurn(declaredBytes, readBody, releases, disconnected.signal);
     awaitedLater(body);
+    const startMs = clock.monotonicMs();
     const answer = async () => {
       try {
-        const answer = await this.options.handle(requestOf(request, head, await body, {
+        const bytes = await body;
+        const isSlow = head.headers["trilog-sent-at"] !== undefined &&
+          clock.monotonicMs() - startMs > SLOW_UPLOAD_MS;
+        const answer = await this.options.handle(requestOf(request, head, bytes, {
+          uploadMs: isSlow ? await this.awaitedUploadMs(startMs, disconnected.signal) : 0,
           signal: disconnected.signal,
           isServerStopping: () => this.closing,
           stopSignal: () => this.stopSignalUntil(ended),
@@ -507,7 +517,31 @@ export class HttpServer {
   }
 
   private send(response: ServerResponse, answer: HttpResponse): void {
-    if (!response.destroyed) response.end(this.sendHead(response, answer));
+    if (!response.destroyed) this.sendBody(response, this.sendHead(response, answer));
+  }
+
+  /** Writes a long body in parts, because the runtime reports no progress within one write. */
+  private sendBody(response: ServerResponse, bytes: Uint8Array): void {
+    const { socket } = response;
+    if (bytes.length <= RESPONSE_PART_BYTES || socket === null || response.req.method === "HEAD") {
+      return void response.end(bytes);
+    }
+    response.write(bytes.subarray(0, RESPONSE_PART_BYTES), (error) => {
+      if (error || response.destroyed) return;
+      this.connections.progressed(socket, this.options.clock.monotonicMs());
+      this.sendBody(response, bytes.subarray(RESPONSE_PART_BYTES));
+    });
+  }
+
+  /**
+   * Returns how long a slow body took, or 0 if its caller has gone. A caller that has given up has closed
+   * its connection, and that close arrives directly after the body.
+   */
+  private async awaitedUploadMs(startMs: number, disconnected: AbortSignal): Promise<number> {
+    const { clock } = this.options;
+    await sleep(clock, CLOSE_WAIT_MS);
+    await yieldToEventLoop(clock);
+    return disconnected.aborted ? 0 : clock.monotonicMs() - startMs;
   }
 
   /** Each request has its own signal, because a shared one would retain those derived from it. */
@@ -535,14 +569,16 @@ export class HttpServer {
   }
 }
 
-type RequestEndings = Required<Pick<HttpRequest, "signal" | "isServerStopping" | "stopSignal">>;
+type RequestEndings = Required<
+  Pick<HttpRequest, "signal" | "isServerStopping" | "stopSignal" | "uploadMs">
+>;
 
 /** It names each field, because V8 is slow to add fields to an object that a spread has copied. */
 function requestOf(
   request: IncomingMessage,
   { method, path, query, headers }: RequestHead,
   body: Uint8Array,
-  { signal, isServerStopping, stopSignal }: RequestEndings,
+  { signal, isServerStopping, stopSignal, uploadMs }: RequestEndings,
 ): HttpRequest {
   const isHost = (text: string, at: number) =>
     at % 2 === 0 && text.length === 4 && text.toLowerCase() === "host";
@@ -561,6 +597,7 @@ function requestOf(
     body,
     signal,
     isServerStopping,
+    uploadMs,
     stopSignal,
   };
 }
