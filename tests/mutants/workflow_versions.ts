@@ -16,6 +16,27 @@ const FAULTS: readonly Omit<Mutant, "killers">[] = [
     breaks: "A running job with a version is cancelled before its steps are stored.",
   },
   {
+    name: "late-signal-is-stored",
+    file: `${STEPS}/signal_writes.ts`,
+    find: " || refusesSignal(record, name)) return;",
+    put: ") return;",
+    breaks: "A signal that has missed its wait's timeout is accepted, and deleted with its job.",
+  },
+  {
+    name: "late-signal-is-acknowledged",
+    file: `${STEPS}/step_tracker.ts`,
+    find: 'if (isLate()) return "late" as const;',
+    put: 'if (isLate()) return "stored" as const;',
+    breaks: "The sender of a signal that a wait has refused is told that it was stored.",
+  },
+  {
+    name: "replacement-overtakes-cancelled-job",
+    file: `${STEPS}/postponed_jobs.ts`,
+    find: "if (mustAwaitCancelled(machine, owner, message)) {",
+    put: "if (message.key !== null && mustAwaitCancelled(machine, owner, message)) {",
+    breaks: "A job without a key starts while a cancelled job with its id still runs a step.",
+  },
+  {
     name: "completion-undoes-cancellation",
     file: `${STEPS}/cancellations.ts`,
     find: 'if (isEnding) context.change(owner, "cancel", offset);',

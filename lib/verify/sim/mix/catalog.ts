@@ -16,6 +16,7 @@ import { ACCOUNT_COMMANDS } from "./operator/accounts.ts";
 import { SERVER_COMMANDS } from "./operator/servers.ts";
 import { TOPIC_COMMANDS } from "./operator/topics.ts";
 import type { AnyAction, AnyWorkload } from "./workload.ts";
+import { carts } from "./workloads/carts/mod.ts";
 import { events } from "./workloads/events/mod.ts";
 import { growth } from "./workloads/growth.ts";
 import { history } from "./workloads/history/mod.ts";
@@ -68,6 +69,7 @@ export const WORKLOADS: readonly AnyWorkload[] = [
   repairs,
   workflows,
   reversals,
+  carts,
   growth,
   replicas,
   room,

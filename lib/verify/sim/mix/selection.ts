@@ -33,6 +33,7 @@ const MAIN_FAULTS = ["surge", "lasting_slow_disk", "lasting_slow_quorum"];
 const OTHER_FAULTS = ["crash", "restart", "pause", "starve", "partition", "slow_disk", "transfer"];
 const WAITS_PROBABILITY = 0.04;
 const VERSIONS_PROBABILITY = 0.08;
+const CARTS_PROBABILITY = 0.08;
 const MIB = 1024 * 1024;
 
 /** The timeouts and limits of real servers, with segments that rarely fill up. */
@@ -63,7 +64,9 @@ export function narrowed(seed: number, given: Selection): Selection {
   const added = ADDED_WORKLOADS.find(([, share]) => (rest -= share) < 0);
   if (added !== undefined) return { ...selection, addedWorkload: added[0] };
   const hasVersions = new Prng(seed ^ 0x7e6710).chance(VERSIONS_PROBABILITY);
-  return hasVersions ? { ...selection, addedWorkload: "versions" } : selection;
+  if (hasVersions) return { ...selection, addedWorkload: "versions" };
+  const hasCarts = new Prng(seed ^ 0xca275).chance(CARTS_PROBABILITY);
+  return hasCarts ? { ...selection, addedWorkload: "carts" } : selection;
 }
 
 /** Narrows a few seeds of the mix to `waits`, and all of them if `silence` is the only fault. */
