@@ -178,7 +178,8 @@ const cancel = defineCommand({
     "cancellation keeps the id in use, unless you add --free-id.\n" +
     "A running job of a workflow with a version is only marked as cancelling, even in\n" +
     "an ordered queue. It ends once its running steps are stored, so that its messages\n" +
-    "at the end cannot overtake them. --force does not wait for that.\n" +
+    "at the end cannot overtake them, and a new job with its id waits for that too.\n" +
+    "--force aborts the steps instead.\n" +
     "If the command is interrupted, run it again.",
   examples: [
     "trilog job cancel senders --id welcome-42",

@@ -37,6 +37,14 @@ const FAULTS: readonly Omit<Mutant, "killers">[] = [
     breaks: "A job without a key starts while a cancelled job with its id still runs a step.",
   },
   {
+    name: "restored-replacement-overtakes-cancelled-job",
+    file: `${STEPS}/replacements.ts`,
+    find: "    const { topic, partition } = state.sharePartition(sharePartition)!;",
+    put: "    const { topic, partition, table } = state.sharePartition(sharePartition)!;\n" +
+      '    if (table.at(offset)?.state !== "leased") continue;',
+    breaks: "After a restore, a job starts before the cancelled job with its id has been finished.",
+  },
+  {
     name: "completion-undoes-cancellation",
     file: `${STEPS}/cancellations.ts`,
     find: 'if (isEnding) context.change(owner, "cancel", offset);',

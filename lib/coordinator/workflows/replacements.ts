@@ -19,13 +19,17 @@ export function cancellingCountOf({ records }: StepState, { sharePartitions }: W
   return count;
 }
 
-/** Returns whether a due job must wait. In an ordered group, later jobs would then overtake a key. */
+/**
+ * Returns whether a due job must wait. In an ordered group, later jobs would then overtake a key. A
+ * restore makes a cancelled job itself due, until its coordinator has released the topic.
+ */
 export function mustAwaitCancelled(
   state: StepState,
-  { group }: SharePartition,
+  { group, number }: SharePartition,
   message: BatchRecord,
 ): boolean {
   if (message.key !== null && state.group(group)!.settings.ordered) return false;
+  if (isCancelling(state, number, message.offset)) return true;
   const id = idIn(message);
   return id !== null && cancellingJobWith(state, group, id) !== null;
 }
@@ -37,7 +41,7 @@ export function jobAwaitedBy(
   offset: number,
 ): string | null {
   const id = state.results.of(group)?.idOf(number, offset)?.id;
-  const job = id === undefined ? null : table.at(offset);
+  const job = id === undefined || isCancelling(state, number, offset) ? null : table.at(offset);
   return job?.state === "waiting" && !job.isSuspended ? cancellingJobWith(state, group, id!) : null;
 }
 
@@ -55,9 +59,13 @@ export function awaitedJobsOf(state: StepState, { name, sharePartitions }: WorkG
 
 function cancellingJobWith(state: StepState, group: string, id: string): string | null {
   for (const { sharePartition, offset } of state.results.of(group)?.unfinishedWith(id) ?? []) {
-    if (!lifetimeOf(state.records.get(sharePartition, offset)).isCancelling) continue;
-    const { topic, partition, table } = state.sharePartition(sharePartition)!;
-    if (table.at(offset)?.state === "leased") return formatJobAddress({ topic, partition, offset });
+    if (!isCancelling(state, sharePartition, offset)) continue;
+    const { topic, partition } = state.sharePartition(sharePartition)!;
+    return formatJobAddress({ topic, partition, offset });
   }
   return null;
+}
+
+function isCancelling({ records }: StepState, sharePartition: number, offset: number): boolean {
+  return lifetimeOf(records.get(sharePartition, offset)).isCancelling;
 }

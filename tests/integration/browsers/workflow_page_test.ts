@@ -1,4 +1,4 @@
-/** This test reads a stored failure and repairs dead children in a real browser. */
+/** These tests read the failures, children, signals and replacements of jobs in a real browser. */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { assertAccessible, launch, openPage } from "../browser.ts";
@@ -55,6 +55,40 @@ skippedIf(path === null).test(
     await page.uncheck("dialog input[type=checkbox]");
     await page.click(CONFIRM);
     await page.waitForSelector(".notice:has-text('was retried, although')");
+    assertEquals(errors, []);
+  },
+);
+
+skippedIf(path === null).test(
+  "the Jobs page names the job that a replacement awaits, and the signals that were dropped",
+  async (harness) => {
+    const servers = new Servers(harness);
+    await servers.started(1);
+    const api = new RetryingClient([servers.addresses[0]]);
+    const post = (route: string, fields: object) =>
+      api.sendWithRetries(`POST /topics/sites/groups/sites/${route}`, fields);
+    const ofJob = (route: string, fields: object) =>
+      api.sendWithRetries(`POST /groups/sites/${route}`, { id: "site", ...fields });
+    const add = () => api.sendWithRetries("POST /topics/sites/messages", { text: "1", id: "site" });
+    await api.sendWithRetries("POST /topics", { name: "sites", until_done: true });
+    const settings = { topics: ["sites"], workflow: true, history: {}, lease_seconds: 600 };
+    await api.sendWithRetries("PUT /groups/sites", settings);
+    await add();
+    const [{ job }] = (await post("take", { wait_seconds: 30 })).jobs;
+    await post("version", { job, version: 1 });
+    await ofJob("job/signal", { name: "<b>item</b>" });
+    await ofJob("jobs/cancel", {});
+    await add();
+    assertEquals((await post("take", { wait_seconds: 1 })).jobs, []);
+
+    await using browser = await launch(path!);
+    const url = `http://${servers.addresses[0]}/#/jobs/sites/job/sites/0`;
+    const { page, errors } = await openPage(await browser.newContext(), `${url}/1`);
+    await page.waitForSelector(".obstacle:has-text('the cancelled job sites/0/0')");
+    await post("done", { job });
+    await page.goto(`${url}/0`);
+    await page.waitForSelector(".obstacle:has-text('never consumed: <b>item</b>')");
+    await assertAccessible(page, "dropped signals");
     assertEquals(errors, []);
   },
 );
