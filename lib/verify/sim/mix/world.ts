@@ -77,7 +77,8 @@ export class MixWorld {
   private runningRoles: readonly ProgramRole[] = [];
 
   constructor(readonly plan: Plan, readonly scheduler: Scheduler) {
-    this.deployment = new Deployment(scheduler, plan.cluster, this.newRandom("deployment"));
+    // A restore changes these options, and the plan must stay as it is for its next run.
+    this.deployment = new Deployment(scheduler, { ...plan.cluster }, this.newRandom("deployment"));
     this.users = new Users(plan.users);
     this.messages = new MessageLedger(this, plan.topics);
     this.clocks = new Clocks(this.deployment);
