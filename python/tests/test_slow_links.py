@@ -8,7 +8,7 @@ import threading
 
 import pytest
 from both_forms import client_in
-from processes import PATIENCE, fails_with
+from processes import PATIENCE, eventually, fails_with
 from slow_link import SlowLink
 
 import trilog
@@ -98,8 +98,11 @@ def test_jobs_keep_their_leases_while_their_response_arrives(link, client, name)
         queue, link.down = far.queue(name, lease=2), RATE
         queue.handler(lambda job: runs.append(job.attempt))
         job = client.queue(name).add("x" * 2 * SIZE)
+        (rival := client.queue(name, lease=2)).handler(lambda job: runs.append("rival"))
         with working(queue):
-            job.result(PATIENCE)
+            eventually(lambda: job.status().state == "running")
+            with working(rival):
+                job.result(PATIENCE)
     assert runs == [1]
 
 
