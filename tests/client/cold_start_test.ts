@@ -1,6 +1,6 @@
 /**
- * These tests count the round trips from a new client to its first stored job. Each takes 150 ms of
- * virtual time, beside which the servers' own times vanish. A connection begins with two, for TCP and TLS.
+ * These tests count the round trips from a new client to its first stored job. Each takes so much
+ * virtual time that the servers' own times vanish. A connection begins with two, for TCP and TLS.
  */
 
 import { assertEquals, assertRejects } from "@std/assert";
@@ -12,14 +12,12 @@ import { identityFrom } from "../../lib/verify/sim/deployment/machine.ts";
 import { SlowLink } from "../support/slow_link.ts";
 import { VirtualCluster } from "../support/virtual_cluster.ts";
 
-const ROUND_TRIP_MS = 150;
-
-async function start(level = HIGHEST_LEVEL) {
+async function start(level = HIGHEST_LEVEL, roundTripMs = 150) {
   const cluster = await VirtualCluster.start(1, {}, level);
   const { clock, sockets, random, client: near } = cluster.program;
   const link = new SlowLink(clock, sockets);
   link.handshakeRoundTrips = 2;
-  link.up.delayMs = link.down.delayMs = ROUND_TRIP_MS / 2;
+  link.up.delayMs = link.down.delayMs = roundTripMs / 2;
   const options = (first = 0): ClientOptions => {
     const managers = cluster.deployment.peers.map(({ address }) => address);
     const brokers = cluster.deployment.brokers.map(({ address }) => address);
@@ -35,7 +33,7 @@ async function start(level = HIGHEST_LEVEL) {
     await cluster.run(2_000);
     const startMs = cluster.nowMs;
     await cluster.settle(work());
-    return Math.round((cluster.nowMs - startMs) / ROUND_TRIP_MS);
+    return Math.round((cluster.nowMs - startMs) / roundTripMs);
   };
   return { cluster, near, options, roundTrips };
 }
@@ -47,9 +45,10 @@ const FIRST_ADDS: Record<string, (client: Client) => Promise<unknown>> = {
   "a workflow": (client) => client.workflow("orders").add(1),
 };
 
-for (const level of [HIGHEST_LEVEL, 8]) {
-  Deno.test(`a new client stores its first job in six round trips (level ${level})`, async () => {
-    const { cluster, near, options, roundTrips } = await start(level);
+// The longer round trips let the first request's timeout of a second pass during the handshake.
+for (const [level, roundTripMs] of [[8, 150], [HIGHEST_LEVEL, 290], [HIGHEST_LEVEL, 400]]) {
+  Deno.test(`a new client stores its first job in six round trips of ${roundTripMs} ms (level ${level})`, async () => {
+    const { cluster, near, options, roundTrips } = await start(level, roundTripMs);
     for (const [name, add] of Object.entries(FIRST_ADDS)) {
       await cluster.settle(add(near));
       // At most one of the three managers is the leader.

@@ -7,6 +7,11 @@ const DETECTOR = {
   killers: ["tests/consensus/net/failure_detector_test.ts"],
 };
 
+const SLOW_LINK = {
+  file: "lib/consensus/net/rpc_client.ts",
+  killers: ["tests/consensus/net/slow_link_test.ts"],
+};
+
 export const failureDetectorMutants: readonly Mutant[] = [
   {
     name: "detector-ignores-other-responses",
@@ -37,5 +42,19 @@ export const failureDetectorMutants: readonly Mutant[] = [
     breaks: "A connection to an unresponsive server is never replaced.",
     killers: ["tests/consensus/net/rpc_test.ts"],
     filter: "unresponsive",
+  },
+  {
+    name: "later-requests-extend-stuck-call",
+    ...SLOW_LINK,
+    find: "if (call.endPosition <= position) continue;",
+    put: "",
+    breaks: "A call to a stuck partition never times out while other requests are moving.",
+  },
+  {
+    name: "later-responses-extend-stuck-call",
+    ...SLOW_LINK,
+    find: "call.marker ??= transfer.sendMarker();",
+    put: "call.marker = null;",
+    breaks: "A call to a stuck partition never times out while other responses are arriving.",
   },
 ];

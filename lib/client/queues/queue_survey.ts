@@ -40,7 +40,8 @@ export async function surveyTopics(
 ): Promise<TopicSurvey> {
   const ignore = ignoreBecause("the next request that needs it reports the failure", null);
   // The first lookup is sent during the handshake, unless it names a topic of the application.
-  void client.topic(COORDINATOR_TOPIC).catch(ignore).then(() => client.topic(topic)).catch(ignore);
+  await client.topic(COORDINATOR_TOPIC).catch(ignore);
+  void client.topic(topic).catch(ignore);
   const limited = limitedOf(client);
   const request = { consistency: "linearizable" } as const;
   const [topics, options] = await Promise.all([
