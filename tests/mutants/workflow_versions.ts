@@ -1,13 +1,13 @@
 /**
  * These mutants break what lets a workflow outlive the releases of its code. Each is killed by the
- * stored plan of the mix with the same name.
+ * stored plan of the mix with the same name, unless it names another test.
  */
 
 import type { Mutant } from "./mutant.ts";
 
 const STEPS = "lib/coordinator/workflows";
 
-const FAULTS: readonly Omit<Mutant, "killers">[] = [
+const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
   {
     name: "clean-up-overtakes-running-step",
     file: `${STEPS}/cancellations.ts`,
@@ -43,6 +43,8 @@ const FAULTS: readonly Omit<Mutant, "killers">[] = [
     put: "    const { topic, partition, table } = state.sharePartition(sharePartition)!;\n" +
       '    if (table.at(offset)?.state !== "leased") continue;',
     breaks: "After a restore, a job starts before the cancelled job with its id has been finished.",
+    killers: ["tests/coordinator/workflows/replacements_test.ts"],
+    filter: "after a restore",
   },
   {
     name: "completion-undoes-cancellation",
@@ -76,7 +78,7 @@ const FAULTS: readonly Omit<Mutant, "killers">[] = [
 ];
 
 export const workflowVersionMutants: readonly Mutant[] = FAULTS.map((fault) => ({
-  ...fault,
   killers: ["tests/verify/sim/mix/plans_slow_test.ts"],
   filter: `${fault.name}.json`,
+  ...fault,
 }));

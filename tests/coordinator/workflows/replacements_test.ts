@@ -6,7 +6,9 @@ import { evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
 import { explainJobs } from "../../../lib/monitor/explain/findings/job_findings.ts";
 import { allJobReports } from "../../../lib/monitor/explain/reports/job_reports.ts";
 import { waitReason } from "../../../lib/monitor/dashboard/page/jobs/wait_reasons.js";
-import { releaseScenario } from "./releases.ts";
+import { RestoreWatcher } from "../../../lib/coordinator/workflows/outbox/restore_watcher.ts";
+import { ONE_SERVER, World } from "../../support/backup_world.ts";
+import { QUIET, releaseScenario } from "./releases.ts";
 
 const UPLOAD_MS = 60_000;
 
@@ -81,3 +83,31 @@ Deno.test("the replacement of a waiting replacement also waits for the first job
     await (await orders.add("newest", { id: "site" })).result();
     assertEquals(effects, ["old", "newest"]);
   }));
+
+Deno.test("after a restore, neither job runs until the cancellation has been settled", async () => {
+  const runs = [];
+  const ordersOf = ({ client }) => client.workflow("orders", { version: 1 });
+  const upload = (job) => job.step("upload", () => new Promise(() => runs.push(job.data)));
+  const world = await World.start(1, ONE_SERVER);
+  ordersOf(world).process(upload, QUIET);
+  await world.settle(ordersOf(world).add("old", { id: "site" }));
+  await world.cluster.run(2_000);
+  await world.settle(ordersOf(world).cancel({ id: "site" }));
+  await world.settle(ordersOf(world).add("new", { id: "site" }));
+  const file = await world.backUp();
+
+  const restored = await World.start(2, ONE_SERVER);
+  // The coordinator notices only some time later that the topic has been opened.
+  const { releaseEnded } = RestoreWatcher.prototype;
+  RestoreWatcher.prototype.releaseEnded = () => Promise.resolve();
+  try {
+    await restored.restore(file);
+    ordersOf(restored).process(upload, { ...QUIET, concurrency: 2 });
+    await restored.cluster.run(5_000);
+  } finally {
+    RestoreWatcher.prototype.releaseEnded = releaseEnded;
+  }
+  assertEquals(runs, ["old"]);
+  await restored.cluster.run(10_000);
+  assertEquals(runs, ["old", "new"]);
+});
