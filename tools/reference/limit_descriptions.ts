@@ -45,6 +45,10 @@ import {
   MAX_RESULT_BYTES,
   MAX_RESULT_DEPTH,
 } from "../../lib/protocol/jobs/job_results.ts";
+import {
+  MAX_JOB_VALUES_BYTES,
+  MAX_LARGE_VALUE_BYTES,
+} from "../../lib/protocol/jobs/large_values.ts";
 import { MAX_DETAILS_BYTES } from "../../lib/coordinator/jobs/history/details_buffer.ts";
 import * as history from "../../lib/protocol/jobs/job_history.ts";
 import * as logs from "../../lib/protocol/jobs/job_logs.ts";
@@ -360,7 +364,17 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
       "The call is refused with `invalid_argument`.",
     ],
     [
-      "Value of a step or a cursor, or state of a restart",
+      "Value of a step",
+      `${size(MAX_LARGE_VALUE_BYTES)} of JSON, or that of a cursor below feature level 9`,
+      "The job becomes dead.",
+    ],
+    [
+      "Values of all steps of one job",
+      `${size(MAX_JOB_VALUES_BYTES)}. Below feature level 9, they count towards the job's record`,
+      "The job becomes dead.",
+    ],
+    [
+      "Value of a cursor, or state of a restart",
       `${size(versions.MAX_STEP_VALUE_BYTES)} of JSON, or ${
         size(MAX_RESULT_BYTES)
       } below feature level 8`,
@@ -388,7 +402,9 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
     ],
     [
       "Record of one job",
-      `${count(steps.MAX_STEPS)} steps, cursors and waits, and ${size(steps.MAX_RECORD_BYTES)}`,
+      `${count(steps.MAX_STEPS)} steps, cursors and waits, and ${
+        size(steps.MAX_RECORD_BYTES)
+      } without the values of steps`,
       "The job becomes dead, but a child's outcome is stored without its value.",
     ],
     [

@@ -1,7 +1,13 @@
 /** This module draws the steps, waits, children and failed attempts of a job for `trilog job show`. */
 
 import { optionalJsonText } from "../../base/encoding/json_text.ts";
-import { counted, formatDuration, groupedNumber, roundedDuration } from "../../base/text/units.ts";
+import {
+  counted,
+  formatDuration,
+  groupedNumber,
+  roundedDuration,
+  roundedSize,
+} from "../../base/text/units.ts";
 import { printable } from "../../base/text/visible.ts";
 import { formatJobAddress } from "../../protocol/jobs/job_address.ts";
 import { publicTimelineOf } from "../../client/workflows/job_signals.ts";
@@ -124,6 +130,7 @@ function outcomeOf(step: Step, isSuspended: boolean): string {
     const texts = [...counts].map(([state, { length }]) => `${groupedNumber(length)} ${state}`);
     return texts.join(", ") || "no children";
   }
+  if (step.largeValue) return `a value of ${roundedSize(step.largeValue.bytes)}`;
   if (kind === "step" || kind === "cursor") return value === null ? "done" : cell(value);
   if (endedAtMs !== null) {
     if (kind === "sleep") return "ended";

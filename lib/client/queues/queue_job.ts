@@ -142,7 +142,7 @@ export class QueueJob<Data = unknown> {
   }
 
   /**
-   * Runs `run` and stores its value, which is any JSON value of up to 256 KiB. Later attempts get that
+   * Runs `run` and stores its value, which is any JSON value of up to 4 MiB. Later attempts get that
    * value without running the function. The value has passed through JSON on the first run too. This
    * and the following methods need a workflow or `steps: true`, and a name that is unique in the job.
    * The first value to be stored counts, and a worker that has lost its job can store nothing more.

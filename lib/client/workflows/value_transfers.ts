@@ -72,7 +72,7 @@ export class ValueTransfers {
     private readonly group: string,
   ) {}
 
-  /** Uploads the value of a step under a new id, and then passes the step without it to `store`. */
+  /** Uploads the value of a step under an id, and then passes the step without it to `store`. */
   async storeUploaded(
     owner: TransferredJob & { readonly job: Delivery },
     request: StepRequest,
@@ -85,9 +85,7 @@ export class ValueTransfers {
       await this.upload(owner, { name: request.name, ...upload }, text);
       const response = await store({ ...request, value: null, upload });
       // The coordinator has changed since the last piece.
-      if (response.error?.code === "upload_needed") continue;
-      if (response.largeValue?.id !== id) return response;
-      return { ...response, value: request.value, largeValue: null };
+      if (response.error?.code !== "upload_needed") return response;
     }
   }
 

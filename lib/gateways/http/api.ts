@@ -87,6 +87,7 @@ const ROUTE_FLAGS: { readonly [Name in RouteName]?: RouteFlags } = {
   "POST /topics/{topic}/groups/{group}/reject": BATCH,
   "POST /topics/{topic}/groups/{group}/log": BATCH,
   "POST /topics/{topic}/groups/{group}/step": BATCH,
+  "POST /topics/{topic}/groups/{group}/values": BATCH,
   "POST /topics/{topic}/groups/{group}/save": BATCH,
   "POST /topics/{topic}/groups/{group}/wait": BATCH,
   "POST /topics/{topic}/groups/{group}/restart": BATCH,

@@ -38,6 +38,7 @@ export interface HttpRequest {
     readonly "if-none-match"?: string | undefined;
     readonly "trilog-cluster"?: string | string[] | undefined;
     readonly "trilog-knows-failures"?: string | string[] | undefined;
+    readonly "trilog-knows-large-values"?: string | string[] | undefined;
     readonly "trilog-pin"?: string | string[] | undefined;
     readonly "trilog-partition-id"?: string | string[] | undefined;
     readonly "trilog-allow-stale"?: string | string[] | undefined;
@@ -69,6 +70,16 @@ export type RequestHead = Pick<HttpRequest, "method" | "path" | "query" | "heade
 
 /** The paths of the routes that send messages, which may be large. */
 export const MESSAGES_PATH = /^\/(topics\/[^/]+\/messages|producer\/produce)\/?$/;
+const STEP_PATH = /^\/topics\/[^/]+\/groups\/[^/]+\/step\/?$/;
+
+export function knowsLargeValues({ headers }: Pick<RequestHead, "headers">): boolean {
+  return headers["trilog-knows-large-values"] === "true";
+}
+
+/** Returns whether a request may carry large messages, or the large value of a step. */
+export function mayHaveLargeBody(head: RequestHead): boolean {
+  return MESSAGES_PATH.test(head.path) || (knowsLargeValues(head) && STEP_PATH.test(head.path));
+}
 
 /** How the body of a request is limited, and how a body that cannot be read is refused. */
 export interface BodyRules {

@@ -73,7 +73,7 @@ Deno.test("a job that cannot end does not block the test", async () => {
   assertEquals((await runJob(plain, waitInChild, 1, { signals: [{ name: "go" }] })).state, "done");
   const failing = await runJob(plain, () => Promise.reject("no"), 1);
   assertEquals([failing.state, failing.errors.length], ["dead", DEFAULT_WORK_SETTINGS.retries + 1]);
-  for (const [value, limit] of [[1, /1,000 steps/], ["x".repeat(60_000), /524,288 bytes/]]) {
+  for (const [value, limit] of [[1, /1,000 steps/], ["x".repeat(4_000_000), /67,108,864 bytes/]]) {
     const endless = await runJob(plain, async (job) => {
       for (let at = 0;; at += 1) await job.step(`step ${at}`, () => value);
     }, 1);
@@ -92,7 +92,11 @@ Deno.test("the results of children count towards their parent's steps, and are o
     }, 1);
   const expected = [...Array(8).fill([false, 50_000]), [true, 0], [true, 0]];
   assertEquals((await run(2)).result, expected);
-  assertMatch((await run(3)).errors[0].message, /524,288 bytes/);
+  assertEquals((await run(3)).result, expected);
+  const { errors } = await runJob(plain, async (job) => {
+    for (const name of ["a", "b", "c"]) await job.save(name, "x".repeat(200_000));
+  }, 1);
+  assertMatch(errors[0].message, /the cursors, .* have at most 524,288 bytes/);
 });
 
 Deno.test("a queue without steps has none in a test either, and each run has its own key", async () => {

@@ -9,6 +9,7 @@ import {
   flag,
   list,
   nullable,
+  rawText,
   seconds,
   shortText,
   text,
@@ -23,6 +24,8 @@ import {
   anyJson,
   givenJson,
   job,
+  largeValueFields,
+  largeValuesHeader,
   parentJob,
   stepErrorFields,
   storedFailure,
@@ -67,6 +70,10 @@ export const timelineStep = record("TimelineStep", {
   name: required(text, "The name of the step or wait."),
   kind: required(word(...STEP_KINDS), "The kind. `signal` is a wait for signals."),
   value: required(anyJson, "The value of a step, a cursor or a consumed signal, or null."),
+  omitted_bytes: optional(
+    whole,
+    "The size of a value that has been omitted. A timeline has only the newest large values that fit into 1 MiB.",
+  ),
   started_at: required(time, "The time at which the step or the wait began."),
   ended_at: required(nullable(time), "The time at which it ended, or null during a wait."),
   attempt: required(whole, "The number of the attempt that stored the step or began the wait."),
@@ -131,10 +138,18 @@ export const STEP_ROUTES = {
     effect: fencedBy("the lease"),
     does: "store the value of a step of a running job, and send the step's messages",
     path,
+    headers: largeValuesHeader,
     takes: {
       job,
       name,
-      value,
+      value: optional(
+        givenJson,
+        "Any JSON value of up to 4 MiB with `Trilog-Knows-Large-Values`, and otherwise 256 KiB, or 64 KiB below feature level 8. A larger one makes the job dead.",
+      ),
+      value_json: optional(
+        rawText,
+        "The value as JSON text in a string, for one that has more numbers or other items than a request may have.",
+      ),
       run_seconds: optional(seconds(), "How long the step ran, for the job's timeline."),
       messages: optional(sentMessages, "Messages that are sent once, if this value is stored."),
       at_end: optional(
@@ -152,12 +167,40 @@ export const STEP_ROUTES = {
       restart_timeout: restartTimeout,
       version,
     },
-    rules: { excludes: { error: ["value", "messages", "at_end", "at_end_or_death"] } },
+    rules: {
+      excludes: {
+        error: ["value", "value_json", "messages", "at_end", "at_end_or_death"],
+        value: ["value_json"],
+      },
+    },
     answers: {
       value: required(anyJson, "The first value that was stored, or null."),
+      value_omitted: optional(
+        flag,
+        "True if `value` is null because the stored value is large, and is the one of this request.",
+      ),
       attempt,
       error: storedFailure,
       cancelling,
+    },
+  },
+  "POST /topics/{topic}/groups/{group}/values": {
+    operation: "readLargeValues",
+    effect: READ,
+    does: "return large values of a running job, and begin the job's timeout again",
+    path,
+    takes: {
+      job,
+      large_values: required(
+        list(object("RequestedValue", largeValueFields)),
+        "Items of the job's `large_values`. An empty list only begins the timeout again, which a worker needs during a slow transfer.",
+      ),
+    },
+    answers: {
+      values: required(
+        list(anyJson),
+        "The first of those values that fit into 1 MiB, and at least one. Request the others again. After the error `value_lost`, reject the job.",
+      ),
     },
   },
   "POST /topics/{topic}/groups/{group}/save": {
@@ -165,6 +208,7 @@ export const STEP_ROUTES = {
     effect: fencedBy("the lease"),
     does: "store or overwrite a cursor of a running job",
     path,
+    headers: largeValuesHeader,
     takes: {
       job,
       name,
@@ -213,6 +257,7 @@ export const STEP_ROUTES = {
     effect: fencedBy("the lease"),
     does: "suspend a running job until a time, a signal or the end of its children",
     path,
+    headers: largeValuesHeader,
     takes: {
       job,
       name,

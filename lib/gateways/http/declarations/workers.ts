@@ -93,6 +93,19 @@ const endedStep = record("EndedStep", {
   error: storedFailure,
 });
 
+export const largeValueFields = {
+  name: required(text, "The name of the step."),
+  id: required(text, "The id of the value."),
+  bytes: required(whole, "The size of the value's JSON."),
+};
+
+export const largeValuesHeader = {
+  "Trilog-Knows-Large-Values": optional(
+    text,
+    "With `true`, the worker reads the `large_values` of its jobs. Only such workers get jobs that have any. Send it with every write too, if take has returned `stores_large_values`.",
+  ),
+};
+
 export const version = optional(
   integer(1, Number.MAX_SAFE_INTEGER),
   "The version of the worker's workflow. Give it in every take and every write. It needs feature level 8.",
@@ -123,6 +136,10 @@ const leasedJob = record("LeasedJob", {
   time: required(time, "The timestamp of the message."),
   ...deliveredContent,
   steps: optional(list(endedStep), "The steps and waits that have ended, if the group has steps."),
+  large_values: optional(
+    list(record("LargeValue", largeValueFields)),
+    "The steps whose values `steps` omits. Read them with the route `values` before the handler runs.",
+  ),
   in_wait: optional(flag, "True if an earlier run has begun a wait that is not among `steps`."),
   interrupted_after: optional(
     whole,
@@ -227,6 +244,7 @@ export const WORKER_ROUTES = {
         text,
         "With `true`, the worker handles an `error` in `steps`. Only such workers get jobs that have one.",
       ),
+      ...largeValuesHeader,
     },
     takes: {
       max: withDefault(whole, 1, `The maximum number of jobs. At most ${MAX_BATCH} are returned.`),
@@ -254,6 +272,10 @@ export const WORKER_ROUTES = {
       timeout_seconds: required(seconds(), "How long each job may run, or 0 without a limit."),
       keeps_results: required(flag, "Whether the group stores the `result` that done takes."),
       keeps_logs: optional(flag, "True if there are jobs, and the group stores their log lines."),
+      stores_large_values: optional(
+        flag,
+        "With `Trilog-Knows-Large-Values`, true if a step may return 4 MiB. That needs feature level 9.",
+      ),
       repeated: optional(
         flag,
         "True if the worker's last request had the same `sequence`. The jobs are then those of the first response that the worker still holds.",

@@ -2,7 +2,6 @@
 
 import { createHash } from "node:crypto";
 import { isErrorCode, TrilogError } from "../../../base/errors.ts";
-import { callCoordinatorOf } from "../../../client/connection/coordinators.ts";
 import { readTimeline, sendSignal } from "../../../client/workflows/job_signals.ts";
 import { JobStatusReader } from "../../../client/jobs/job_status_reader.ts";
 import {
@@ -12,17 +11,16 @@ import {
   exceededLimitOf,
   exceededSendLimit,
   MAX_RESULT_BYTES,
-  MAX_STEP_VALUE_BYTES,
   stepErrorJson,
   type StepRequest,
   type StepResponse,
-  storeStepsMethod,
 } from "../../../protocol/mod.ts";
 import { callerClient } from "./caller_client.ts";
 import type { STEP_ROUTES } from "../declarations/steps.ts";
 import type { ApiClient, Exchange, Handlers } from "../exchange.ts";
 import { embedded } from "./job_fields.ts";
-import { success } from "../message.ts";
+import { knowsLargeValues, success } from "../message.ts";
+import { fencedError, readLargeValues, storeWithValue } from "./large_values.ts";
 import { optionalMs } from "../schema/schema.ts";
 import { type GivenMessage, sentMessageOf, timelineFields } from "./step_fields.ts";
 import { parseJobName } from "./work_requests.ts";
@@ -35,7 +33,7 @@ interface StepInput {
   readonly name?: string;
   readonly version?: number;
   /** JSON text. */
-  readonly value?: string;
+  readonly value?: string | undefined;
 }
 
 type StepHandlers = Handlers<typeof STEP_ROUTES>;
@@ -51,20 +49,37 @@ function writeHandlers(client: ApiClient): Pick<StepHandlers, WriteRoute> {
         ...endMessagesOf(client, input.at_end, false),
         ...endMessagesOf(client, input.at_end_or_death, true),
       ];
-      const { value, attempt, failure, isCancelling } = await store(client, exchange, input, {
-        kind: "step",
-        runMs,
-        messages,
-        endMessages: endMessages.length === 0 ? null : endMessages,
-        error: error ? stepErrorOf(error) : null,
-        restartsTimeout: input.restart_timeout ?? false,
-      });
+      const given = { ...input, value: input.value ?? input.value_json };
+      const { value, largeValue, attempt, failure, isCancelling } = await store(
+        client,
+        exchange,
+        given,
+        {
+          kind: "step",
+          runMs,
+          messages,
+          endMessages: endMessages.length === 0 ? null : endMessages,
+          error: error ? stepErrorOf(error) : null,
+          restartsTimeout: input.restart_timeout ?? false,
+        },
+      );
       return success({
         value: embedded(value),
+        ...largeValue && { value_omitted: true },
         attempt,
         ...failure && { error: stepErrorJson(failure) },
         ...isCancelling && { cancelling: true },
       });
+    },
+    async "POST /topics/{topic}/groups/{group}/values"(exchange, { group, job, large_values }) {
+      const { delivery } = parseJobName(job);
+      const texts = await readLargeValues(
+        callerClient(client, exchange),
+        group,
+        delivery,
+        large_values,
+      );
+      return success({ values: texts.map((text) => embedded(text)) });
     },
     async "POST /topics/{topic}/groups/{group}/save"(exchange, input) {
       const messages = sentMessagesOf(client, input.messages);
@@ -173,23 +188,19 @@ async function store(
     ...fields,
     name,
     version,
-    // A value beyond the limit only has to be recognised as such.
-    value: value?.slice(0, MAX_STEP_VALUE_BYTES + 1).toWellFormed() ?? null,
+    value: value ?? null,
+    knowsLargeValues: knowsLargeValues(exchange),
   };
-  const asCaller = callerClient(client, exchange);
-  const request = { group, steps: [step] };
-  const { steps: [response] } = await callCoordinatorOf(
-    asCaller,
+  const response = await storeWithValue(
+    callerClient(client, exchange),
     group,
-    storeStepsMethod,
-    request,
+    step,
     exchange.remainingMs(),
   );
   const { status, error } = response;
   if (error !== null) {
     throw new TrilogError(isErrorCode(error.code) ? error.code : "invalid_argument", error.message);
   }
-  if (status !== "fenced") return response;
-  const reason = "its delivery has ended. Stop working on it, because another worker may have it";
-  throw new TrilogError("fenced", `Cannot continue the job: ${reason}`);
+  if (status === "fenced") throw fencedError();
+  return response;
 }

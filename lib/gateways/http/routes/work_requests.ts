@@ -22,6 +22,7 @@ import {
 } from "../../../protocol/mod.ts";
 import { JOB_NAME } from "../declarations/workers.ts";
 import { type ApiClient, type Exchange, topicOf } from "../exchange.ts";
+import { knowsLargeValues } from "../message.ts";
 
 const MAX_RESPONSE_BYTES = 1024 * 1024;
 
@@ -59,7 +60,7 @@ export function sendWorkRequest(
     knowsSteps: true,
     acceptsEarly: false,
     knowsFailures: exchange.headers["trilog-knows-failures"] === "true",
-    knowsLargeValues: false,
+    knowsLargeValues: knowsLargeValues(exchange),
     version: work.maxJobs ? exchange.parameters.optionalWhole("version") ?? 0 : 0,
     ...work,
     group,

@@ -32,7 +32,7 @@ import type { ApiClient, Exchange, Handlers } from "../exchange.ts";
 import { IdentifiedPoll } from "./identified_poll.ts";
 import { embedded } from "./job_fields.ts";
 import { LongPoll } from "./long_poll.ts";
-import { type HttpResponse, type JsonFields, success } from "../message.ts";
+import { type HttpResponse, type JsonFields, knowsLargeValues, success } from "../message.ts";
 import { messageFields, recordFields } from "./message_fields.ts";
 import { optionalMs } from "../schema/schema.ts";
 import { type GivenMessage, parentFields, sentMessageOf } from "./step_fields.ts";
@@ -83,6 +83,8 @@ export function workHandlers(client: ApiClient): Handlers<typeof WORKER_ROUTES> 
         timeout_seconds: response.timeoutMs / 1_000,
         keeps_results: response.keepsResults,
         ...response.log !== null && { keeps_logs: true },
+        ...response.storesLargeValues && knowsLargeValues(exchange) &&
+          { stores_large_values: true },
         ...response.highestSequence > 0 && { repeated: true },
         ...immediate !== null && { may_prefetch: response.mayPrefetch },
         ...immediate !== null && response.isFair && { fair: true },
@@ -291,6 +293,7 @@ function fieldsOf(job: WorkJob, worker: string, group: string, retries: number):
     idempotency_key: job.versioned?.idempotencyKey ?? idempotencyKeyOf(group, job),
     ...recordFields({ ...job, headers }),
     ...job.steps !== null && { steps: embedded(job.steps) },
+    ...job.largeValues && { large_values: job.largeValues },
     ...job.isInWait && { in_wait: true },
     ...job.interruptedAfter !== null && { interrupted_after: job.interruptedAfter },
     ...child && { parent: parentFields(child.link.parent) },

@@ -29,7 +29,7 @@ import {
   failure,
   type HttpRequest,
   type HttpResponse,
-  MESSAGES_PATH,
+  mayHaveLargeBody,
   type RequestHead,
   unreadableRequestError,
 } from "../message.ts";
@@ -44,7 +44,7 @@ const LISTENER_CHECK_MS = 2_000;
 const MAX_HANDSHAKES = 256;
 
 const DEFAULT_BODY_RULES: BodyRules = { maxBytes: limits.httpBodyBytes, refuse: failure };
-const MESSAGES_BODY_RULES: BodyRules = { maxBytes: limits.httpMessagesBodyBytes, refuse: failure };
+const LARGE_BODY_RULES: BodyRules = { maxBytes: limits.httpMessagesBodyBytes, refuse: failure };
 /**
  * Larger bodies and responses wait for each other. Otherwise a few of them would exhaust the memory
  * of all requests, and would cause each other's failure.
@@ -363,7 +363,7 @@ export class HttpServer {
       return false;
     };
     const rules = this.options.bodyRules?.(head) ??
-      (MESSAGES_PATH.test(head.path) ? MESSAGES_BODY_RULES : DEFAULT_BODY_RULES);
+      (mayHaveLargeBody(head) ? LARGE_BODY_RULES : DEFAULT_BODY_RULES);
     const declaredBytes = Number(request.headers["content-length"] ?? 0);
     const { clock, arrivalMs = limits.httpArrivalMs } = this.options;
     const readBody = () => bodyOf(request, { clock, maxBytes: rules.maxBytes, arrivalMs, reserve });

@@ -167,6 +167,9 @@ const jobRows: readonly Row[] = [
     denial: "consume permission for orders",
   },
   stepRow("step", {}, "`produce` for the topics of its messages"),
+  row(CONSUME, "POST /topics/{topic}/groups/{group}/values", async (user) => (
+    { group: await objects.workGroup(user), ...job, large_values: [] }
+  )),
   stepRow("save", {}),
   row(CONSUME, "POST /topics/{topic}/groups/{group}/version", async (user) => {
     return { group: await objects.workGroup(user), ...job, version: 1 };

@@ -1,5 +1,6 @@
 // PURE. This module turns the timeline of a job and its failed attempts into rows on one time axis.
 
+import { bytes } from "../shared/formatters.js";
 import { formatElapsed } from "./job_text.js";
 
 const TITLES = {
@@ -100,6 +101,7 @@ function outcomeOf(step, isSuspended) {
     const doubt = error.may_have_succeeded ? "An earlier attempt may have succeeded. " : "";
     return `${doubt}${error.name}: ${error.message.slice(0, 300)}`;
   }
+  if (step.omitted_bytes) return `Its value of ${bytes(step.omitted_bytes)} is too large to show`;
   if (kind === "step" || kind === "cursor") return attempt > 1 ? `In attempt ${attempt}` : null;
   if (kind === "children") {
     const counts = [...Map.groupBy(children, ({ state }) => state ?? "open")];
