@@ -51,7 +51,7 @@ def begin(job, instruction):
         case "step":
             return job.step(name, lambda step: run_step(job, instruction, step))
         case "large":
-            return job.step(name, lambda _: "x" * 270_000)
+            return job.step(name, lambda _: "x" * 4_200_000)
         case "nested":
             return job.step(name, lambda _: job.sleep("inner", 1))
         case "save":

@@ -28,7 +28,7 @@ function instructionsOf(client: Client, job) {
         if (send) job.send(send, { from: name });
         return key ? idempotencyKey : count(job, name);
       }),
-    large: ({ name }) => job.step(name, () => "x".repeat(270_000)),
+    large: ({ name }) => job.step(name, () => "x".repeat(4_200_000)),
     nested: ({ name }) => job.step(name, () => job.sleep("inner", 1_000)),
     save: ({ name }) => job.save(name, (job.saved(name) ?? 0) + 1),
     saved: ({ name }) => job.saved(name),

@@ -85,7 +85,7 @@ const SCENARIOS: readonly Omit<Scenario, "queue">[] = [
   {
     name: "a value beyond the limit makes the job dead",
     program: [{ do: "large", name: "a" }],
-    dead: { attempts: 1, error: /262,?144/ },
+    dead: { attempts: 1, error: /4,?194,?304/ },
   },
   {
     name: "messages are sent once",

@@ -191,9 +191,9 @@ export const STEP_ROUTES = {
     path,
     takes: {
       job,
-      large_values: required(
+      large_values: optional(
         list(object("RequestedValue", largeValueFields)),
-        "Items of the job's `large_values`. An empty list only begins the timeout again, which a worker needs during a slow transfer.",
+        "Items of the job's `large_values`. Without any, the request only begins the timeout again, which a worker needs during a slow transfer.",
       ),
     },
     answers: {

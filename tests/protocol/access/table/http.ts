@@ -168,7 +168,7 @@ const jobRows: readonly Row[] = [
   },
   stepRow("step", {}, "`produce` for the topics of its messages"),
   row(CONSUME, "POST /topics/{topic}/groups/{group}/values", async (user) => (
-    { group: await objects.workGroup(user), ...job, large_values: [] }
+    { group: await objects.workGroup(user), ...job }
   )),
   stepRow("save", {}),
   row(CONSUME, "POST /topics/{topic}/groups/{group}/version", async (user) => {
