@@ -660,8 +660,8 @@ groups:
         annotations:
           summary: "Jobs of queue {{ $labels.group }} wait for a newer worker"
           description: >-
-            A job with a stored failure goes only to a worker that supports it. Start a worker with
-            the library of version 0.8.0 or later.
+            A job with a stored failure or large values goes only to a worker that supports them.
+            Start a worker with the library of version 0.10.0 or later.
 
       - alert: TrilogJobsAreHeld
         expr: |

@@ -210,7 +210,7 @@ const CLUSTER_METRICS = {
     "Partitions with too few replicas, or with one that is quarantined or on a dead broker.",
   ),
   trilog_internal_partitions: gauge(
-    "Internal partitions that store the state of groups and transactions.",
+    "Internal partitions that store the state of groups and transactions, or the large values of steps.",
   ),
   trilog_internal_partitions_leaderless: gauge(
     "Internal partitions without a live leader or without a majority.",
@@ -467,6 +467,14 @@ const JOB_METRICS = {
     "Share of the room for new jobs' steps that dead jobs hold. Only the groups that hold the most have it.",
     "group",
   ),
+  trilog_jobs_large_values_bytes: gauge(
+    "Size of the values of steps that the group's unfinished jobs keep on disk. It is absent without any.",
+    "group",
+  ),
+  trilog_jobs_dead_large_values_bytes: gauge(
+    "The part of those values which dead jobs keep.",
+    "group",
+  ),
   trilog_jobs_records_limit_bytes: gauge(
     "Limit of the records of all groups in the group's internal partition.",
     "group",
@@ -478,7 +486,7 @@ const JOB_METRICS = {
     "reason",
   ),
   trilog_jobs_need_newer_worker: gauge(
-    "Jobs with a failed step that were postponed, because only older workers asked for jobs.",
+    "Jobs with a failed step or large values that were postponed, because only older workers asked for jobs.",
     "group",
   ),
   trilog_jobs_held: gauge(

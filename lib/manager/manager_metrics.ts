@@ -10,7 +10,7 @@ import type { MetricFamily } from "../base/metrics.ts";
 import { replicaCountOf } from "./metadata/replica_count.ts";
 import { replicationFactorOf } from "./metadata/replication_factor.ts";
 import { kindOf, type MetadataView, type Topic } from "./metadata/state.ts";
-import { COORDINATOR_PARTITIONS, type RoutineStatus } from "../protocol/mod.ts";
+import { type RoutineStatus, STORE_PARTITION } from "../protocol/mod.ts";
 import { routineStatusOf } from "./backup_routine_service.ts";
 import type { Leadership } from "./leadership.ts";
 
@@ -57,7 +57,7 @@ export function managerFamilies(state: MetadataView, leadership: Leadership): Me
       "trilog_internal_partitions",
       [...state.topics.values()].filter(isInternal).map((topic) => ({
         ...topic,
-        partitions: topic.partitions.slice(0, COORDINATOR_PARTITIONS),
+        partitions: topic.partitions.toSpliced(STORE_PARTITION, 1),
       })),
     ),
     metric("trilog_registered_producers", state.producers.size),

@@ -20,6 +20,7 @@ import { COORDINATOR_TOPIC, isStorePartition } from "../../protocol/mod.ts";
 import { MANAGERS_GROUP } from "../../server/stored_commands.ts";
 import { StorePartitionMachine } from "../../apps/kv/partition_machine.ts";
 import { HistoryFiles } from "../../consensus/storage/snapshots/history_files.ts";
+import { isValuePartition } from "../../protocol/jobs/value_partitions.ts";
 
 /**
  * A log index or a time. It selects the state after the last committed entry at or before that
@@ -94,7 +95,8 @@ export function replay(
     throw new TrilogError("invalid_argument", `Cannot replay ${identity.group}: ${state}`);
   }
   const manifest = readReplicaManifest(disk, directory);
-  const isCoordinatorPartition = manifest?.topic === COORDINATOR_TOPIC;
+  const isCoordinatorPartition = manifest?.topic === COORDINATOR_TOPIC &&
+    !isValuePartition(manifest);
   const InternalMachine = manifest && isStorePartition(manifest)
     ? StorePartitionMachine
     : GroupMachine;

@@ -33,6 +33,7 @@ import type { Terminal } from "../../terminal/terminal.ts";
 import { wrapped } from "../../terminal/width.ts";
 import { counted, groupedNumber, roundedDuration, roundedSize } from "../../base/text/units.ts";
 import { type BrokerStatus, type ClusterStatus, isStorePartition } from "../../protocol/mod.ts";
+import { isValuePartition } from "../../protocol/jobs/value_partitions.ts";
 
 /**
  * Returns the status as lines of at most `width` columns. `stale` is true if the status comes from
@@ -150,7 +151,8 @@ function brokerStateText(broker: BrokerStatus, status: ClusterStatus, stale: boo
 /**
  * Returns the status as one JSON object, in which brokers are identified by name. The key `homes`
  * lists the coordinator partitions, which store the state of groups and transactions. `store` is null
- * until the key-value store has been used.
+ * until the key-value store has been used, and `valuePartitions` is absent until a job has had a large
+ * value.
  */
 export function statusObject(
   status: ClusterStatus,
@@ -160,6 +162,8 @@ export function statusObject(
 ) {
   const { brokers, partitions: _, ...otherFields } = status;
   const rows = partitionRows(status, null, stale);
+  const internalRows = rows.filter((row) => !isUserPartition(row) && !isStorePartition(row));
+  const valuePartitions = internalRows.filter(isValuePartition);
   return {
     state: outage === null ? clusterState(status, stale, impairmentsOf({ contacts })) : "trouble",
     stale,
@@ -171,7 +175,8 @@ export function statusObject(
     leaderRack: leaderRackOf(status),
     brokers: brokers.map((broker) => ({ ...broker, state: brokerState(broker, status, stale) })),
     partitions: rows.filter(isUserPartition),
-    homes: rows.filter((row) => !isUserPartition(row) && !isStorePartition(row)),
+    homes: internalRows.filter((row) => !isValuePartition(row)),
+    ...valuePartitions.length > 0 && { valuePartitions },
     store: storeObject(rows, storeUsageOf({ status, contacts })),
     warnings: warningsOf(status, contacts),
   };

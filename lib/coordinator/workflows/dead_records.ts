@@ -12,6 +12,7 @@ import { groupLabel } from "../../protocol/jobs/queue_terms.ts";
 import type { GroupMachine } from "../machine.ts";
 import type { WorkGroup } from "../jobs/table/work_group.ts";
 import { type StepLimits, THRESHOLD } from "./step_limits.ts";
+import { bytesOfLargeValues, type JobRecord } from "./job_record.ts";
 
 /** The room is at least this part of the limit, or a few dead jobs would be blamed for living ones. */
 const MIN_ROOM = 1 / 8;
@@ -29,7 +30,9 @@ export interface DeadRecords {
 
 /** Returns an entry for each group whose dead jobs have records. */
 export function deadRecordsOf(machine: GroupMachine, limits: StepLimits): Map<string, DeadRecords> {
-  const sizes = machine.list().map((group) => [group.name, deadBytesOf(machine, group)] as const)
+  const sizes = machine.list().map((group) =>
+    [group.name, deadBytesOf(machine, group, ({ bytes }) => bytes)] as const
+  )
     .filter(([, bytes]) => bytes > 0);
   const deadBytes = sizes.reduce((sum, [, bytes]) => sum + bytes, 0);
   const livingBytes = machine.records.bytes - deadBytes;
@@ -42,12 +45,21 @@ export function deadRecordsOf(machine: GroupMachine, limits: StepLimits): Map<st
   );
 }
 
-function deadBytesOf({ records }: GroupMachine, { sharePartitions }: WorkGroup): number {
+/** Returns the size of the large values that the dead jobs of a group keep on disk. */
+export function deadValueBytesOf(machine: GroupMachine, group: WorkGroup): number {
+  return deadBytesOf(machine, group, bytesOfLargeValues);
+}
+
+function deadBytesOf(
+  { records }: GroupMachine,
+  { sharePartitions }: WorkGroup,
+  bytesOf: (record: JobRecord) => number,
+): number {
   let sum = 0;
   for (const { number, table } of sharePartitions.values()) {
     if (records.of(number) === undefined) continue;
     for (const { from, to } of table.listIn(["dead", "copied"])) {
-      for (const { bytes } of records.within(number, from, to)) sum += bytes;
+      for (const record of records.within(number, from, to)) sum += bytesOf(record);
     }
   }
   return sum;

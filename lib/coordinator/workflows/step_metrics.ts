@@ -7,7 +7,7 @@ import type { GroupMachine } from "../machine.ts";
 import type { WorkGroup } from "../jobs/table/work_group.ts";
 import { MAX_QUEUES } from "../jobs/job_metrics.ts";
 import type { OutboxFailure } from "./outbox/outbox_sender.ts";
-import { type DeadRecords, deadRecordsOf } from "./dead_records.ts";
+import { type DeadRecords, deadRecordsOf, deadValueBytesOf } from "./dead_records.ts";
 import type { StepLimits } from "./step_limits.ts";
 import type { PostponedJobs } from "./postponed_jobs.ts";
 import type { JobVersions } from "../../protocol/jobs/job_versions.ts";
@@ -83,6 +83,11 @@ function addRecords(
   if (dead?.ratio) collector.add("trilog_jobs_dead_records_ratio", labels, dead.ratio);
   collector.add("trilog_jobs_records_limit_bytes", labels, maxRecordsBytes);
   collector.add("trilog_jobs_records_used_ratio", labels, machine.records.bytes / maxRecordsBytes);
+  const valueBytes = limits.total(group, ({ largeValueBytes }) => largeValueBytes);
+  if (valueBytes > 0) {
+    collector.add("trilog_jobs_large_values_bytes", labels, valueBytes);
+    collector.add("trilog_jobs_dead_large_values_bytes", labels, deadValueBytesOf(machine, group));
+  }
   const postponed = postponedJobs.countOf(group.name);
   if (postponed > 0) collector.add("trilog_jobs_need_newer_worker", labels, postponed);
   const pressure = limits.pressureOn(group);

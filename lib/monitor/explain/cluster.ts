@@ -9,6 +9,7 @@ import {
   type BrokerStatus,
   type ClusterStatus,
   isStorePartition,
+  isValuePartition,
   type ManagerStatus,
   type PartitionStatus,
 } from "../../protocol/mod.ts";
@@ -575,7 +576,9 @@ export function explainPartitions(
     const namesText = isStorePartition(first)
       ? STORE_NAME
       : !isUserPartition(first)
-      ? "The internal topic that stores consumer groups"
+      ? `The internal topic that stores ${
+        isValuePartition(first) ? "the large values of steps" : "consumer groups"
+      }`
       : omittedCount > 0
       ? `${names.slice(0, MAX_LISTED_NAMES).join(", ")} and ${omittedCount} more`
       : listed(names);

@@ -72,3 +72,27 @@ Deno.test("a filling disk is explained by its largest topic, with a complete com
     assertEquals(command?.replaceAll(/trilog | --bootstrap \S+/g, ""), expected);
   }
 });
+
+Deno.test("a disk that large values fill is explained by the queue whose jobs keep them", async () => {
+  const cluster = await VirtualCluster.start(1, { managers: 1, brokers: 1 });
+  const { client } = cluster.program;
+  const agents = client.workflow("agents", { version: 1, retries: 0 });
+  agents.process(async (job) => {
+    await job.step("page", () => "x".repeat(job.data * MIB - 2));
+    if (job.data === 1) await job.waitFor("go");
+    throw new Error("it broke");
+  }, { onError() {} });
+  await cluster.settle(agents.addMany([1, 4].map((data) => ({ data }))));
+  await cluster.run(10_000);
+  const [status] = await cluster.settle(readStatus(client.managers.request.bind(client.managers)));
+  const reported = await cluster.settle(readContacts(status, client.askServer.bind(client)));
+  const contact = reported.get("b1");
+  const full = { ...contact, disk: { ...contact.disk, isFull: true }, freeBytes: 0 };
+  const observed = { contacts: new Map([["b1", full]]), jobs: allJobReports([contact]) };
+  const [{ fact, command }] = explainDisks(evidenceOf(status, observed));
+  assertMatch(
+    fact,
+    /large values of steps, above all for the jobs of agents \(5MiB, with 4MiB in dead/,
+  );
+  assertMatch(command, /^trilog job list agents --state dead/);
+});

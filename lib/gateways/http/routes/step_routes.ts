@@ -71,7 +71,10 @@ function writeHandlers(client: ApiClient): Pick<StepHandlers, WriteRoute> {
         ...isCancelling && { cancelling: true },
       });
     },
-    async "POST /topics/{topic}/groups/{group}/values"(exchange, { group, job, large_values = [] }) {
+    async "POST /topics/{topic}/groups/{group}/values"(
+      exchange,
+      { group, job, large_values = [] },
+    ) {
       const { delivery } = parseJobName(job);
       const texts = await readLargeValues(
         callerClient(client, exchange),

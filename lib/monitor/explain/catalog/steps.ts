@@ -66,7 +66,8 @@ export const STEP_FINDINGS = {
   },
   jobs_need_newer_worker: {
     level: "suspect",
-    meaning: "Jobs with a failed step wait, because the workers of their queue are too old.",
+    meaning:
+      "Jobs with a failed step or large values wait, because the workers of their queue are too old.",
     label: "workers too old",
     alert: {
       name: "TrilogJobsNeedNewerWorker",
@@ -74,8 +75,9 @@ export const STEP_FINDINGS = {
       duration: "5m",
       severity: "warning",
       summary: "Jobs of queue {{ $labels.group }} wait for a newer worker",
-      description: "A job with a stored failure goes only to a worker that supports it. " +
-        "Start a worker with the library of version 0.8.0 or later.",
+      description:
+        "A job with a stored failure or large values goes only to a worker that supports them. " +
+        "Start a worker with the library of version 0.10.0 or later.",
     },
   },
   jobs_held: {

@@ -92,7 +92,8 @@ function causeOfGrowth(topic: string, { status }: Evidence): Remedy & { readonly
   if (topic === COORDINATOR_TOPIC) {
     const advice =
       "Enlarge the disk. These logs are trimmed by themselves, but their checkpoints " +
-      "grow with unfinished jobs, results and keys";
+      "grow with unfinished jobs, results and keys. They also hold the large values of steps, " +
+      "which the metric trilog_jobs_large_values_bytes shows for each queue";
     return { cause: "the internal logs of jobs, groups and keys", advice, command: null };
   }
   return {

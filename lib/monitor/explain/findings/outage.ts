@@ -11,6 +11,7 @@ import { groupedNumber } from "../../../base/text/units.ts";
 import { brokerState, isUserPartition } from "../cluster_state.ts";
 import type { Evidence } from "../evidence.ts";
 import { hasLostData } from "./identities.ts";
+import { isValuePartition } from "../../../protocol/jobs/value_partitions.ts";
 
 /**
  * The reason why a replica accepts no writes.
@@ -167,6 +168,7 @@ function effectOf(halted: readonly PartitionStatus[], { status }: Evidence): str
   const count = halted.filter(isUserPartition).length;
   const hasStore = halted.some(isStorePartition);
   if (count === 0) {
+    if (halted.every(isValuePartition)) return "Jobs with large values have stopped";
     if (!hasStore) return "Consumer groups have stopped";
     return halted.length === 1
       ? "The key-value store has stopped"

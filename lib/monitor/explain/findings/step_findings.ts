@@ -77,12 +77,12 @@ function olderWorkers({ group, terms, postponedJobs }: Report): Statement | null
   if (postponedJobs === 0) return null;
   return {
     code: "jobs_need_newer_worker",
-    text: `${terms.leading} has ${counted(postponedJobs, "job")} with a failed step, which its ` +
-      "workers are too old to run",
-    fact: "delivers such jobs only to workers that declare support for stored failures",
+    text: `${terms.leading} has ${counted(postponedJobs, "job")} with a failed step or large ` +
+      "values, which its workers are too old to run",
+    fact: "delivers such jobs only to workers that declare support for them",
     advice:
-      "Nothing is lost. Start a worker with the library of version 0.8.0 or later, or an HTTP " +
-      "worker that sends Trilog-Knows-Failures. To see the jobs",
+      "Nothing is lost. Start a worker with the library of version 0.10.0 or later, or an HTTP " +
+      "worker that sends Trilog-Knows-Failures and Trilog-Knows-Large-Values. To see the jobs",
     args: `job list ${argumentWord(group)} --state delayed`,
   };
 }

@@ -7,13 +7,18 @@ import { limits } from "../../../base/limits.ts";
 import { listed } from "../../../base/text/listed.ts";
 import { counted, formatSize, roundedSize } from "../../../base/text/units.ts";
 import { groupLabel } from "../../../protocol/jobs/queue_terms.ts";
-import { COORDINATOR_PARTITIONS, type PartitionStatus } from "../../../protocol/mod.ts";
+import {
+  COORDINATOR_PARTITIONS,
+  isValuePartition,
+  type PartitionStatus,
+} from "../../../protocol/mod.ts";
 import { isUserPartition } from "../cluster_state.ts";
 import { clientCommand } from "./commands.ts";
 import type { Contact, Evidence } from "../evidence.ts";
 import type { QueueReport } from "../reports/job_reports.ts";
 import type { ReportedDisk } from "../reports/shared_disks.ts";
 import { argumentWord, flagWord } from "../../../base/text/shell_words.ts";
+import { largeValueContents } from "./large_values.ts";
 
 const MIB = 2 ** 20;
 const MAX_NAMED_TOPICS = 3;
@@ -48,13 +53,23 @@ export function diskContentsOf(
 ): { readonly fact: string; readonly advice: string; readonly command: string | null } | null {
   const partitions = partitionsOn(servers, evidence);
   const stored = topicsOf(partitions.filter(isUserPartition));
+  const valueBytes = partitions.filter(isValuePartition).reduce(
+    (sum, { sizeBytes }) => sum + sizeBytes,
+    0,
+  );
+  const roomBytes = (contact.freeBytes ?? 0) - (contact.disk?.marginBytes ?? 0);
+  const growingTopic = growingTopicOf(contact, evidence);
+  const areValuesLargest =
+    valueBytes > Math.max(MIN_STORED_BYTES, roomBytes, stored[0]?.bytes ?? 0);
+  if (areValuesLargest && growingTopic === undefined) {
+    return largeValueContents(valueBytes, evidence);
+  }
   if (stored.length === 0) return null;
   const storedBytes = stored.reduce((sum, { bytes }) => sum + bytes, 0);
   const internalBytes = partitions.reduce((sum, { sizeBytes }) => sum + sizeBytes, -storedBytes);
   const internal = internalBytes > Math.max(MIN_STORED_BYTES, stored[0].bytes)
     ? `, and its internal logs hold ${roundedSize(internalBytes)}`
     : "";
-  const roomBytes = (contact.freeBytes ?? 0) - (contact.disk?.marginBytes ?? 0);
   if (storedBytes < Math.max(MIN_STORED_BYTES, roomBytes)) {
     const fact = `its topics hold only ${roundedSize(storedBytes)}${internal}`;
     return { fact, advice: "Free some disk space, or enlarge the disk", command: null };
@@ -65,7 +80,6 @@ export function diskContentsOf(
     `${name} (${roundedSize(bytes)}${holds === undefined ? "" : `, with ${holds}`})`
   );
   // A limit on a topic that merely is large would delete its messages, and leave the cause.
-  const growingTopic = growingTopicOf(contact, evidence);
   const growing = stored.find(({ name }) => name === growingTopic);
   const enlarged = growing ?? stored.find(({ name }) => name === contact.disk?.enlargedTopic);
   const suspect = enlarged ?? stored[0];

@@ -16,7 +16,10 @@ export interface StepReport {
   /** The limit for all groups of the coordinator partition, and the share of it that is in use. */
   readonly limitBytes: number;
   readonly usedRatio: number;
-  /** The jobs with a stored failure that no worker of the group supports. */
+  /** The size of the values on the disk, and the part of it that dead jobs keep. */
+  readonly largeValueBytes: number;
+  readonly deadLargeValueBytes: number;
+  /** The jobs with a stored failure or large values that no worker of the group supports. */
   readonly postponedJobs: number;
   /** The jobs that do not match their handler, with the reason of one. Null stands for none. */
   readonly held: ObstructedJobs | null;
@@ -54,10 +57,11 @@ export function stepReportsIn(server: string, families: readonly MetricFamily[])
     "records_used_ratio",
   ].map(byGroup);
   const deadRatios = byGroup("dead_records_ratio");
+  const [values, deadValues] = ["large_values_bytes", "dead_large_values_bytes"].map(byGroup);
   const postponed = byGroup("need_newer_worker");
   const replacements = byGroup("await_cancelled");
   const obstructed = ["held", "stopped", "need_higher_version"].map(byGroup);
-  const groups = [held, failing, drops, deadRatios, postponed, replacements, ...obstructed]
+  const groups = [held, failing, drops, deadRatios, values, postponed, replacements, ...obstructed]
     .flatMap((samples) => [...samples.keys()]);
   return [...new Set(groups)].map((group) => {
     const valueIn = (samples: typeof held) => samples.get(group)?.value ?? 0;
@@ -82,6 +86,8 @@ export function stepReportsIn(server: string, families: readonly MetricFamily[])
       deadRatio: valueIn(deadRatios),
       limitBytes: valueIn(limit),
       usedRatio: valueIn(used),
+      largeValueBytes: valueIn(values),
+      deadLargeValueBytes: valueIn(deadValues),
       postponedJobs: valueIn(postponed),
       held: heldJobs,
       stopped,
