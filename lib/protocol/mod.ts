@@ -45,6 +45,7 @@ export * from "./topics/search.ts";
 export * from "./sqs/sqs.ts";
 export * from "./cluster/status.ts";
 export * from "./backups/step_backups.ts";
+export * from "./backups/value_backups.ts";
 export * from "./store.ts";
 export * from "./topics/compaction.ts";
 export * from "./topics/message_limit.ts";

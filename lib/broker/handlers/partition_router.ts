@@ -5,7 +5,7 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import type { Call, RpcServer } from "../../consensus/net/rpc.ts";
-import type { Access } from "../../protocol/access/access.ts";
+import { type Access, CLUSTER } from "../../protocol/access/access.ts";
 import type { PartitionRequest } from "../../client/connection/access.ts";
 import { serve } from "../../protocol/calls.ts";
 import { internalTopicError, type Method } from "../../protocol/mod.ts";
@@ -37,12 +37,17 @@ export class PartitionRouter {
     });
   }
 
-  /** Registers the handler of a method that addresses a value partition. Only servers may call it. */
+  /**
+   * Registers the handler of a method that addresses a value partition. Only servers may call it, or
+   * the administrators of the cluster if it belongs to a backup.
+   */
   handleForValues<Request extends PartitionRequest, Reply>(
     method: Method<Request, Reply>,
     run: (partition: ServedPartition, request: Request) => Promise<Reply>,
+    callers: "peers" | "administrators" = "peers",
   ): void {
-    serve(this.rpc, method, async (request) => {
+    serve(this.rpc, method, async (request, call: Call) => {
+      if (callers === "administrators") this.access.authorize(call.principal, "admin", CLUSTER);
       const partition = this.replicas.requireReplica(
         request.raftGroupId,
         request.epoch,
@@ -59,7 +64,7 @@ export class PartitionRouter {
       } catch (thrown) {
         throw this.quarantineIfCorrupt(partition, thrown);
       }
-    }, "peers");
+    }, callers === "peers" ? callers : undefined);
   }
 
   /** Does the same as {@link handle} for the replicas of the class `kind`. */

@@ -1,11 +1,19 @@
-/** These handlers let coordinators append and read the chunks of large values. */
+/** These handlers let coordinators append and read the chunks of large values, and backups copy them. */
 
+import { TrilogError } from "../../base/errors.ts";
 import { LARGE_VALUES_LEVEL } from "../../base/levels.ts";
 import { produceResponse } from "../../partition/commands.ts";
 import { validateBatch } from "../../protocol/batch/batch_reader.ts";
-import { appendChunksMethod, fetchChunksMethod } from "../../protocol/mod.ts";
+import {
+  appendChunksMethod,
+  backupChunksMethod,
+  fetchChunksMethod,
+  MAX_PIN_MS,
+  pinValuesMethod,
+} from "../../protocol/mod.ts";
 import { requireLevel } from "../feature_level.ts";
 import { fetchRanges } from "../fetch/range_fetching.ts";
+import { proposeBoundsCommand } from "../served_partition.ts";
 import type { HandlerContext } from "./context.ts";
 
 const ACTION = "store large values in";
@@ -24,4 +32,21 @@ export function serveChunks({ clock, router, coordinatorLink }: HandlerContext):
     partition.requireLeader("read large values from");
     return fetchRanges(partition, request, clock);
   });
+  router.handleForValues(pinValuesMethod, async (partition, { backupId, pinMs, isRenewal }) => {
+    partition.requireLeader("pin");
+    await requireLevel(partition, LARGE_VALUES_LEVEL, coordinatorLink, "pin");
+    const pin = { backupId, pinMs: Math.min(pinMs, MAX_PIN_MS), isRenewal };
+    await proposeBoundsCommand(partition, { kind: "pin", ...pin });
+    return {};
+  }, "administrators");
+  router.handleForValues(backupChunksMethod, async (partition, request) => {
+    partition.requireLeader("back up");
+    await partition.replica.readBarrier();
+    const fetched = await fetchRanges(partition, { ...request, maxBytes: Infinity }, clock);
+    // A pin that outlasts the read proves that a missing chunk was gone before the backup began.
+    if (partition.machine.backups.hasPin(request.backupId)) return fetched;
+    const reason = "the backup's pin, which protects them from deletion, has expired. " +
+      "Run the backup again";
+    throw new TrilogError("offset_out_of_range", `Cannot back up the large values: ${reason}`);
+  }, "administrators");
 }

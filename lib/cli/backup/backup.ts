@@ -11,6 +11,7 @@ import {
   INSPECT_PERMISSION_LEVEL,
   JOB_RESULTS_LEVEL,
   JOB_STEPS_LEVEL,
+  LARGE_VALUES_LEVEL,
   levelTooLowError,
   OFFSET_RANGES_LEVEL,
   OMITTED_MESSAGES_LEVEL,
@@ -212,6 +213,8 @@ export async function backUp(
       await writeSchedules(context, source.metadata.topics, formatLevel);
     }
     topics = source.metadata.topics.length;
+    if (source.values) context.writer.add({ kind: "values", topics, messages });
+    await source.values?.copy();
   } finally {
     await consistentBackup?.close();
   }
@@ -259,6 +262,7 @@ async function cutAndWriteStore(
     subject = source === null ? "the jobs with steps" : "the key-value store";
     if (source === null) continue;
     if (formatLevel < JOB_STEPS_LEVEL) refuseSteps(source, formatLevel);
+    if (formatLevel < LARGE_VALUES_LEVEL) refuseLargeValues(source, formatLevel);
     writeHeader(context, source.metadata, header);
     if (await writeStore(context, source.store, formatLevel)) return source;
     writer.truncate(start);
@@ -275,6 +279,16 @@ function refuseSteps({ workGroupStates, stepPages }: BackupSource, formatLevel: 
     `the steps and unsent messages of its jobs need feature level ${JOB_STEPS_LEVEL}. ` +
     "Leave out --max-level, or finish its jobs and switch off its steps";
   const action = `Cannot back up group ${group} for feature level ${formatLevel}`;
+  throw new TrilogError("unsupported_version", `${action}: ${reason}`);
+}
+
+function refuseLargeValues({ values }: BackupSource, formatLevel: number): void {
+  if (values === undefined) return;
+  const reason = `the large values of its jobs need feature level ${LARGE_VALUES_LEVEL}. ` +
+    "Leave out --max-level, or let those jobs finish";
+  const action = `Cannot back up group ${
+    values.saved[0].job.group
+  } for feature level ${formatLevel}`;
   throw new TrilogError("unsupported_version", `${action}: ${reason}`);
 }
 

@@ -21,6 +21,7 @@ import { argumentWord } from "../../base/text/shell_words.ts";
 import { errorReason } from "../../base/async/failures.ts";
 import {
   JOB_STEPS_LEVEL,
+  LARGE_VALUES_LEVEL,
   OMITTED_PARTICIPANTS_LEVEL,
   RESTORED_AGES_LEVEL,
   RESTORED_IDS_LEVEL,
@@ -42,6 +43,7 @@ import {
   createCoordinatorTopicMethod,
   cutPartitionMethod,
   delayCommitsMethod,
+  isValuePartition,
   type Method,
   type PartitionCut,
   type PartitionRef,
@@ -63,6 +65,7 @@ import {
 } from "./backup_source.ts";
 import { StepViews } from "./backup_steps.ts";
 import { type StoreAtCut, viewOfStore } from "./backup_store.ts";
+import { ValueBackup } from "./backup_values.ts";
 import { mapConcurrently, Pipeline, ReadAhead } from "./concurrency.ts";
 import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 
@@ -115,6 +118,7 @@ export class ConsistentBackup {
   /** The Raft group ids of the omitted partitions that did not respond. */
   private readonly unavailable = new Set<string>();
   private readonly releases = new Pipeline(CONCURRENT_REQUESTS);
+  private readonly values: ValueBackup;
   private readonly renewalTimer: Timer;
   private cutCount = 0;
   private hasOmittedIds = false;
@@ -128,6 +132,7 @@ export class ConsistentBackup {
   ) {
     const { client, limits: { pinMs } } = context;
     this.backupId = client.newRequestId();
+    this.values = new ValueBackup(context, this.backupId, this.callPartition.bind(this));
     this.renewalTimer = every(
       client.clock,
       pinMs / RENEWALS_PER_PIN,
@@ -135,7 +140,7 @@ export class ConsistentBackup {
     );
   }
 
-  /** Returns null if a coordinator has lost its view, so that the cut must be repeated. */
+  /** Returns null if a view is lost or has values without a pin, so that the cut must be repeated. */
   async read(): Promise<BackupSource & Pick<Cut, "store"> | null> {
     const { client } = this.context;
     await client.managers.request(createCoordinatorTopicMethod, { topics: [] }, REQUEST_MS);
@@ -153,10 +158,14 @@ export class ConsistentBackup {
       const reason = "the feature level has risen during the backup. Run the backup again";
       throw new TrilogError("unavailable", `Cannot back up group ${groupsWithSteps[0]}: ${reason}`);
     }
+    if (this.level >= LARGE_VALUES_LEVEL) await this.values.pin(groupsWithSteps);
     const cut = this.arranged(await this.takeCut(groupsWithSteps));
     const { metadata, committedOffsets, store, partitions } = cut;
     const steps = await cut.views?.read(metadata.topics, partitions);
     if (steps === null) return null;
+    const saved = steps?.values ?? [];
+    if (!this.values.protects(saved)) return null;
+    if (saved.length === 0) await this.values.renew(0);
     // A group that has gained steps since it was read is in a view too, which replaces it.
     const groups = new Map([...plainGroups, ...steps?.groups ?? []].map((one) => [one.group, one]));
     const jobs = {
@@ -174,6 +183,7 @@ export class ConsistentBackup {
       committedOffsets,
       store,
       ...jobs,
+      values: saved.length === 0 ? undefined : { saved, copy: () => this.values.copy(saved) },
       copyTopic: (topic) => this.copyTopic(topic, partitions, firstFetches),
     };
   }
@@ -496,11 +506,11 @@ export class ConsistentBackup {
 
   private async renewAll(pinMs: number): Promise<void> {
     const topicPartitions = [...this.pinned.values()];
-    await mapConcurrently(
-      topicPartitions,
-      CONCURRENT_REQUESTS,
-      (topicPartition) => this.renew(topicPartition, pinMs),
-    );
+    const renew = (topicPartition: PartitionRef) => this.renew(topicPartition, pinMs);
+    await Promise.all([
+      mapConcurrently(topicPartitions, CONCURRENT_REQUESTS, renew),
+      this.values.renew(pinMs),
+    ]);
   }
 
   /**
@@ -549,7 +559,8 @@ function naming(topicPartition: Omit<PartitionRef, "raftGroupId">, thrown: unkno
   const omission = topic === COORDINATOR_TOPIC
     ? ""
     : `. Unless it holds jobs, --without-messages ${argumentWord(topic)} saves everything else`;
-  const reason = sentence`${partitionLabel(topicPartition)} is unavailable (${
+  const content = isValuePartition(topicPartition) ? ", which holds step values," : "";
+  const reason = sentence`${partitionLabel(topicPartition)}${content} is unavailable (${
     errorReason(thrown)
   })`;
   const message =

@@ -26,6 +26,8 @@
  * - The records of jobs with steps and their unsent messages, in `work_steps` parts (data).
  * - One `user` part per user, with the password verifiers.
  * - One `schedule` part per schedule.
+ * - If the records have large values, a `values` part with the same counts as the `end` part, and one
+ *   `value` part for each of those values (data).
  * - One `end` part with the counts of topics and messages.
  *
  * The file is renamed to its final name once it is complete and synced.
@@ -50,6 +52,7 @@ import {
   JOB_RESULTS_LEVEL,
   JOB_STEPS_LEVEL,
   LARGE_BATCHES_LEVEL,
+  LARGE_VALUES_LEVEL,
   LATE_SIGNALS_LEVEL,
   OFFSET_RANGES_LEVEL,
   OMITTED_MESSAGES_LEVEL,
@@ -77,6 +80,8 @@ import {
   type SavedRecord,
   stepsPage,
 } from "../../protocol/backups/step_backups.ts";
+import { savedJob } from "../../protocol/backups/value_backups.ts";
+import { namedLargeValue } from "../../protocol/jobs/large_values.ts";
 import { holdsIds, topicOptions } from "../../protocol/topics/topic_options.ts";
 import { keyValue } from "../../protocol/store_format.ts";
 import { isInspectGrant, isKeyGrant, userRecord } from "../../protocol/users.ts";
@@ -89,7 +94,7 @@ import { decodeIds, isHeld } from "../../partition/id_table.ts";
 import { ageBounds } from "../../base/time/message_ages.ts";
 
 const MAGIC = utf8("trilogBK");
-const PREAMBLE_BYTES = 12;
+export const PREAMBLE_BYTES = 12;
 const PART_HEADER_BYTES = 8;
 /** The maximum payload size of an `end` part. */
 const MAX_END_PART_BYTES = 23;
@@ -151,6 +156,9 @@ const partCodecs = {
   work_steps: t.record({ page: stepsPage }),
   user: t.record({ user: userRecord }),
   schedule: t.record({ topic: t.name, name: t.name, definition: scheduleDefinition }),
+  values: t.record({ topics: t.whole, messages: t.whole }),
+  /** `text` is null if the servers had lost the value. */
+  value: t.record({ job: savedJob, value: namedLargeValue, text: t.nullable(t.binary) }),
   end: t.record({ topics: t.whole, messages: t.whole }),
 } as const;
 
@@ -180,7 +188,11 @@ export function levelFor(part: Part): number {
     if ([...results, ...ids].some(({ isImitation }) => isImitation)) return WORKFLOWS_LEVEL;
     return part.page.unrecordedUntilMs ? JOB_HISTORY_LEVEL : JOB_RESULTS_LEVEL;
   }
+  if (part.kind === "values" || part.kind === "value") return LARGE_VALUES_LEVEL;
   if (part.kind === "work_steps") {
+    if (part.page.records.some(({ steps }) => steps.some((step) => step.largeValue))) {
+      return LARGE_VALUES_LEVEL;
+    }
     if (part.page.records.some(({ steps }) => steps.some((step) => step.refuseLate))) {
       return LATE_SIGNALS_LEVEL;
     }
@@ -216,6 +228,12 @@ function usesWorkflows({ steps, interruptedAfter, hasReportedDeath }: SavedRecor
 export type Part = {
   [K in Kind]: { readonly kind: K } & t.Decoded<(typeof partCodecs)[K]>;
 }[Kind];
+
+/** The outline of a backup has neither batches nor large values, so its size is that of the state. */
+export function isInOutline({ kind }: Part): boolean {
+  return kind !== "batch" && kind !== "value";
+}
+
 /** The definition from which a topic is recreated. */
 export type BackedUpTopic = t.Decoded<typeof partCodecs.topic>;
 

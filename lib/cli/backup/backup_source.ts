@@ -13,6 +13,7 @@ import {
 } from "../../protocol/mod.ts";
 import type { BatchHeader } from "../../protocol/batch/batch_header.ts";
 import type { Part } from "./backup_file.ts";
+import type { SavedValue } from "./backup_values.ts";
 import { MERGED_BYTES } from "./batch_merger.ts";
 
 /** A committed offset of a consumer group, which a backup stores as a `position` part. */
@@ -69,6 +70,8 @@ export interface BackupSource {
   readonly workGroupStates: readonly SavedWork[];
   /** The records of jobs and the outboxes, if they were read. */
   readonly stepPages?: readonly StepsPage[] | undefined;
+  /** The large values of those records, and a function that writes their `value` parts. */
+  readonly values?: { readonly saved: readonly SavedValue[]; copy(): Promise<void> } | undefined;
   /** Writes the `batch` and `partition` parts of a topic. */
   copyTopic(topic: TopicMetadata, isCompacted: boolean): Promise<void>;
 }

@@ -23,6 +23,7 @@ import {
 import { CONCURRENT_GROUPS, type PagedWork, withErrorsAndResults } from "./backup_jobs.ts";
 import type { BackupContext } from "./backup_source.ts";
 import { type CoordinatorView, pagesOfViews } from "./backup_step_pages.ts";
+import { type SavedValue, valuesIn } from "./backup_values.ts";
 import { mapConcurrently } from "./concurrency.ts";
 
 const REQUEST_MS = 30_000;
@@ -31,6 +32,7 @@ const COORDINATORS = Array.from({ length: COORDINATOR_PARTITIONS }, (_, at) => a
 export interface SavedSteps {
   readonly groups: readonly PagedWork[];
   readonly pages: readonly StepsPage[];
+  readonly values: readonly SavedValue[];
 }
 
 /** The views of one attempt at a cut. */
@@ -87,7 +89,8 @@ export class StepViews {
       CONCURRENT_GROUPS,
       (group) => withErrorsAndResults(this.context, group),
     );
-    return { groups, pages: pagesOfViews(this.context, views, topics, cuts) };
+    const pages = pagesOfViews(this.context, views, topics, cuts);
+    return { groups, pages, values: valuesIn(pages, views) };
   }
 
   private async readView(coordinator: number): Promise<CoordinatorView | null> {

@@ -16,8 +16,10 @@ import type { Terminal } from "../../terminal/terminal.ts";
 import {
   type BackupFile,
   type BackupOutput,
+  encodePart,
   encodePreamble,
   type FileOperation,
+  isInOutline,
   type OpenBackup,
   type Part,
   PartDecoder,
@@ -151,7 +153,7 @@ export async function readBeginning(terminal: Terminal): Promise<BackupFile> {
 
 /** Standard input, which is read once. */
 export class BackupInput implements Disposable {
-  /** A backup with all parts that {@link parts} has yielded, except for the batches. */
+  /** A backup with all parts that {@link parts} has yielded, except for the batches and values. */
   readonly outline: UnnamedFile;
   private readonly decoder: PartDecoder;
 
@@ -170,12 +172,15 @@ export class BackupInput implements Disposable {
   async *parts(): AsyncGenerator<Part, void, undefined> {
     const { decoder, outline } = this;
     const keep = (bytes: Uint8Array) => outline.withAdvice(() => writeAll(outline.file, bytes));
-    let isFirst = true;
+    let [isFirst, isComplete] = [true, false];
     for await (const chunk of this.terminal.stdin) {
       for (const part of decoder.decode(chunk)) {
         if (isFirst) keep(encodePreamble(decoder.level));
         isFirst = false;
-        if (part.kind !== "batch") keep(decoder.latestBytes);
+        if (isInOutline(part) && !isComplete) keep(decoder.latestBytes);
+        // A restore reads the outline before it reads the values, so the outline ends before them.
+        if (part.kind === "values" && !isComplete) keep(encodePart({ ...part, kind: "end" }));
+        isComplete ||= part.kind === "values";
         yield part;
       }
     }

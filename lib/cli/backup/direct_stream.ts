@@ -1,7 +1,7 @@
 /**
- * This module writes a backup to standard output without a temporary file. Batches are checked as
- * they pass. All other parts also stay in memory, as an *outline* that the restore planner checks
- * before the `end` part is written. A stream that fails is therefore a truncated backup.
+ * This module writes a backup to standard output without a temporary file. Batches and large values
+ * are checked as they pass. All other parts also stay in memory, as an *outline* that the restore
+ * planner checks before the `end` part is written. A stream that fails is therefore a truncated backup.
  */
 
 import { assert } from "../../base/assert.ts";
@@ -9,7 +9,14 @@ import { concatBytes } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { CONSISTENT_BACKUPS_LEVEL, HIGHEST_LEVEL, levelTooLowError } from "../../base/levels.ts";
 import { OutputClosed, type Terminal } from "../../terminal/terminal.ts";
-import { encodePart, encodePreamble, levelFor, type Part, readerOfBytes } from "./backup_file.ts";
+import {
+  encodePart,
+  encodePreamble,
+  isInOutline,
+  levelFor,
+  type Part,
+  readerOfBytes,
+} from "./backup_file.ts";
 import { refuseTerminal } from "./backup_stream.ts";
 import { type CheckedBackup, checkSummary } from "./restore_plan.ts";
 import { SummaryReader } from "./restore_summary.ts";
@@ -88,7 +95,7 @@ export class DirectStream {
       this.reader.addPart(part);
       const bytes = encodePart(part);
       this.unwritten.push(bytes);
-      if (part.kind !== "batch") this.outline.push(bytes);
+      if (isInOutline(part)) this.outline.push(bytes);
       this.acceptedParts += 1;
     }
   }

@@ -42,6 +42,7 @@ import {
 import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 import { type BackupSummary, readSummary, restoreIdOf } from "./restore_summary.ts";
 import { jumpingTopicsOf } from "./restore_range.ts";
+import { lostValueWarnings } from "./restore_values.ts";
 import { selectedParts } from "./restore_selection.ts";
 
 /** The size limits of one restore request. Tests use smaller values. */
@@ -82,6 +83,7 @@ export type Step =
   | { readonly kind: "failures"; readonly request: Routed<typeof protocol.restoreFailuresMethod> }
   | { readonly kind: "results"; readonly request: Routed<typeof protocol.restoreResultsMethod> }
   | { readonly kind: "steps"; readonly request: Routed<typeof protocol.restoreStepsMethod> }
+  | { readonly kind: "values" }
   | { readonly kind: "positions"; readonly committedOffsets: readonly SavedOffset[] }
   | { readonly kind: "schedule"; readonly request: Routed<typeof protocol.setScheduleMethod> }
   | { readonly kind: "users"; readonly request: RequestOf<typeof protocol.stageUsersMethod> }
@@ -113,6 +115,7 @@ export function checkSummary(summary: BackupSummary, sizes = RESTORE_LIMITS): Ch
     if (!summary.topicsWithoutMessages.has(topic)) continue;
     warnings.add(`topic ${topic} is empty in this backup, because of --without-messages`);
   }
+  for (const warning of lostValueWarnings(summary.lostValues)) warnings.add(warning);
   const partitions = summary.topics.reduce((sum, topic) => sum + topic.partitions, 0);
   if (partitions > limits.defaultPartitions) {
     warnings.add(`a restore needs managers with --max-partitions ${partitions} or more`);
@@ -140,11 +143,10 @@ export function* planRestore(
   warn: (text: string) => void = () => {},
 ): Generator<Step, void, undefined> {
   const restoreId = restoreIdOf(summary.cluster, summary);
-  const isSuccessor = !summary.isRehearsal && summary.only === undefined;
   for (const topic of summary.topics) {
     yield { kind: "topic", request: topicRequestOf(restoreId, topic) };
   }
-  if (isSuccessor) yield* originSteps(summary, restoreId);
+  if (isSuccessor(summary)) yield* originSteps(summary, restoreId);
   const packer = new BatchPacker(sizes);
   const committedOffsets: SavedOffset[] = [];
   const groups = new Map<string, WorkSettings>();
@@ -155,6 +157,10 @@ export function* planRestore(
   const stepPages: Step[] = [];
   for (const part of withJumps(summary, restorableParts(summary, warn), offsetRange)) {
     yield* packer.addPart(part);
+    if (part.kind === "values") {
+      stepPages.push({ kind: "values" });
+      break;
+    }
     if (part.kind === "partition" && summary.overtaken.has(partitionLabel(part))) {
       const { start } = summary.offsets.get(partitionLabel(part))!;
       yield { kind: "start", topic: part.topic, partition: part.partition, startOffset: start };
@@ -190,12 +196,25 @@ export function* planRestore(
     yield { kind: "positions", committedOffsets: offsetsOfGroup };
   }
   yield* schedules;
+  yield* openingSteps(summary, sizes, offsetRange);
+}
+
+function isSuccessor({ isRehearsal, only }: BackupSummary): boolean {
+  return !isRehearsal && only === undefined;
+}
+
+function* openingSteps(
+  summary: BackupSummary,
+  sizes: RestoreLimits,
+  offsetRange: number,
+): Generator<Step, void, undefined> {
+  const restoreId = restoreIdOf(summary.cluster, summary);
   const { users, topics } = summary;
   for (let at = 0; at < users.length; at += sizes.pageUsers) {
     yield { kind: "users", request: { restoreId, users: users.slice(at, at + sizes.pageUsers) } };
   }
   const { routineEveryMs: everyMs, takenAtMs, clusterId } = summary.cluster;
-  const routine = isSuccessor && everyMs ? { everyMs, takenAtMs, clusterId } : null;
+  const routine = isSuccessor(summary) && everyMs ? { everyMs, takenAtMs, clusterId } : null;
   yield {
     kind: "open",
     request: { restoreId, topics: topics.length, users: users.length, routine, offsetRange },
@@ -361,9 +380,10 @@ function whyRejected(step: Step): string | null {
     case "topic":
       return whyInvalidTopic(step.request) ??
         whyOversized(protocol.createClosedTopicMethod, step.request, limits.entryBytes);
-    // Any valid batch fits into a request.
+    // Any valid batch fits into a request, and so does a piece of a value.
     case "batches":
     case "start":
+    case "values":
       return null;
     case "ids":
       return whyOversized(protocol.restoreIdsMethod, { ...route, ...step });

@@ -25,7 +25,7 @@ import { ensureWorkDeleted } from "../../client/jobs/work_group_deletion.ts";
 import { resolveDead, settingsOfWork, workGroups } from "../../client/jobs/work_groups.ts";
 import * as protocol from "../../protocol/mod.ts";
 import { clusterLevel } from "../shared/managers_client.ts";
-import { levelOfBackup } from "./backup_file.ts";
+import { levelOfBackup, type Part, PREAMBLE_BYTES, readBackup } from "./backup_file.ts";
 import type { BackupContext, SavedOffset } from "./backup_source.ts";
 import { pagesOfKeys, sizeOfKeys } from "./backup_store.ts";
 import { mapConcurrently, Pipeline } from "./concurrency.ts";
@@ -38,6 +38,7 @@ import { deletionCommand } from "../shared/queue_client.ts";
 import { countUnfinishedJobs, jobCountText } from "../topic/unfinished_jobs.ts";
 import { UNDELETE_PAGE } from "../../client/connection/missing_topics.ts";
 import { drawRange } from "./restore_range.ts";
+import { type JobValue, lostValueWarnings, sendValues } from "./restore_values.ts";
 import { sharedGroupsOf } from "./restore_only.ts";
 
 export const MANAGER_TIMEOUT_MS = 30_000;
@@ -56,6 +57,14 @@ export interface SentBatches {
   readonly ends: readonly { topic: string; partition: number; end: number }[];
   /** Whether an earlier command had begun the restore. */
   readonly wasResumed: boolean;
+  /** The rest of the stream, if it has large values. It throws if the stream is damaged. */
+  readonly values?: StreamedValues | undefined;
+}
+
+export interface StreamedValues {
+  readonly parts: AsyncIterable<Part>;
+  /** It is complete once all parts have been read. */
+  readonly lost: readonly JobValue[];
 }
 
 /**
@@ -147,7 +156,8 @@ export class ResumableRestore {
     if (
       restoreTopics.length > 0 && restoreTopics.length - closedTopics.size === summary.topics.length
     ) {
-      return;
+      // The program that writes the stream would fail if its end were not read.
+      return await sendValues(client, this.sent?.values?.parts ?? [], new Set(), this.progress);
     }
     await refuseExisting(client, summary, closedTopics, closedAmong(topicsOfAllRestores));
     const range = this.chooseRange(offsetRange);
@@ -364,6 +374,8 @@ export class ResumableRestore {
         const method = protocol.restoreStepsMethod;
         return callCoordinatorOf(client, request.page.group, method, request, LONG_TIMEOUT_MS);
       }
+      case "values":
+        return this.sendValues();
       case "positions":
         return this.sendCommittedOffsets(step.committedOffsets);
       case "schedule": {
@@ -376,6 +388,15 @@ export class ResumableRestore {
       case "open":
         return this.open(step.request);
     }
+  }
+
+  private async sendValues(): Promise<void> {
+    const { client, progress, summary: { file, valuesFrom, topics } } = this;
+    const streamed = this.sent?.values;
+    const parts = streamed?.parts ??
+      readBackup(file, [{ from: 0, to: PREAMBLE_BYTES }, { from: valuesFrom, to: Infinity }]);
+    await sendValues(client, parts, new Set(topics.map(({ topic }) => topic)), progress);
+    this.warnings.push(...lostValueWarnings(streamed?.lost ?? []));
   }
 
   private async open(

@@ -45,7 +45,8 @@ export function selectTopics(
   }
   refuseOutsideTies(summary, only, { topics, groups });
   const selected = summary.topics.filter(({ topic }) => topics.has(topic));
-  return { ...summary, only, topics: selected, groups, store: null, users: [] };
+  const lostValues = summary.lostValues.filter(({ job }) => topics.has(job.topic));
+  return { ...summary, only, topics: selected, groups, lostValues, store: null, users: [] };
 }
 
 /** Yields the parts of the file that belong to the topics and groups of a summary. */
@@ -65,6 +66,7 @@ export function* selectedParts(summary: BackupSummary): Generator<Part, void, un
     }
     if (part.kind === "work_group" && groups.has(part.group)) yield part;
     if (part.kind === "work_steps" && isSelected(part.page)) yield part;
+    if (part.kind === "values") yield part;
     if ("topic" in part && isSelected(part)) yield part;
   }
 }

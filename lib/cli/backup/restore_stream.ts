@@ -1,7 +1,7 @@
 /**
  * `restore - --direct` sends the batches of a stream while it reads them, into closed topics. All
  * other steps depend on the end of the stream, so a `ResumableRestore` takes them afterwards from the
- * stream's outline.
+ * stream's outline. Large values come last, and it sends those while it reads them too.
  */
 
 import { awaitedLater } from "../../base/async/deferred.ts";
@@ -53,7 +53,7 @@ export interface ReceivedBackup {
   readonly sent: SentBatches;
 }
 
-/** Reads a stream to its end, and resolves when its closed topics have all its batches. */
+/** Reads a stream up to its large values, and resolves when its closed topics have all its batches. */
 export async function receiveBatches(
   client: Client,
   input: BackupInput,
@@ -67,9 +67,11 @@ export async function receiveBatches(
   }
   const reader = new SummaryReader(input.outline);
   let target: ClosedTopics | null = null;
-  let isInconsistent = false;
+  const parts = input.parts();
+  let [isInconsistent, hasValues] = [false, false];
   try {
-    for await (const part of input.parts()) {
+    for (let next; !hasValues && !(next = await parts.next()).done;) {
+      const part = next.value;
       if (target === null) {
         if (part.kind !== "cluster") throwCorrupt(input.outline, "it has no cluster header");
         if (level < input.level) {
@@ -82,8 +84,15 @@ export async function receiveBatches(
       if (level < RESTORED_STARTS_LEVEL) refuseLateStart(reader, part);
       isInconsistent = false;
       await target.add(part, reader);
+      hasValues = part.kind === "values";
     }
-    return { summary: { ...reader.summary(), ...scope }, sent: await target!.finish() };
+    const values = hasValues
+      ? { parts: checked(parts, reader), lost: reader.values.lost }
+      : undefined;
+    return {
+      summary: { ...reader.summary(), ...scope },
+      sent: { ...await target!.finish(), values },
+    };
   } catch (thrown) {
     if (!await target?.stop()) throw thrown;
     const error = toTrilogError(thrown);
@@ -91,6 +100,16 @@ export async function receiveBatches(
     // not add them, because the partitions already end behind them.
     if (isInconsistent) throw await abandoned(client, target!.restoreId, error);
     throw withAdvice(error, error.code === "corrupt" ? DAMAGE_ADVICE : undefined);
+  }
+}
+
+async function* checked(
+  parts: AsyncIterable<Part>,
+  reader: SummaryReader,
+): AsyncGenerator<Part, void, undefined> {
+  for await (const part of parts) {
+    reader.addPart(part);
+    yield part;
   }
 }
 

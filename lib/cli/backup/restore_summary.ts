@@ -19,8 +19,10 @@ import {
   type BackedUpTopic,
   type BackupFile,
   type ByteRange,
+  isInOutline,
   type Part,
   PartDecoder,
+  PREAMBLE_BYTES,
   readBackup,
   throwCorrupt,
   WHOLE_FILE,
@@ -28,6 +30,7 @@ import {
 import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 import { decodeIdPage } from "../../partition/id_table.ts";
 import { areValidAges } from "../../base/time/message_ages.ts";
+import { type JobValue, ValueCheck } from "./restore_values.ts";
 import { MessageCounts, type OffsetRange } from "./message_counts.ts";
 
 type PartOf<Kind> = Extract<Part, { kind: Kind }>;
@@ -48,8 +51,12 @@ export interface RestoreScope {
 
 export interface BackupSummary extends RestoreScope {
   readonly file: BackupFile;
-  /** The ranges of the file that hold its *outline*, which is everything but the batches. */
+  /** The ranges of the file that hold its *outline*, which lacks the batches and large values. */
   readonly outline: readonly ByteRange[];
+  /** The position in the file from which the large values are read. */
+  readonly valuesFrom: number;
+  /** The large values that the servers had lost before the backup. */
+  readonly lostValues: readonly JobValue[];
   /** Whether the planner reads only the outline. */
   readonly omitsBatches?: boolean;
   /** The number of messages that a restore writes to each topic. */
@@ -113,17 +120,18 @@ export function readSummary(file: BackupFile): BackupSummary {
   const reader = new SummaryReader(file);
   const decoder = new PartDecoder(file);
   const outline: ByteRange[] = [];
-  let from = 0;
+  let [from, valuesFrom] = [0, PREAMBLE_BYTES];
   for (const part of readBackup(file, WHOLE_FILE, decoder)) {
     reader.addPart(part);
     const to = decoder.position;
-    if (part.kind !== "batch") {
+    if (part.kind === "values") valuesFrom = to;
+    if (isInOutline(part)) {
       if (outline.at(-1)?.to === from) outline.at(-1)!.to = to;
       else outline.push({ from, to });
     }
     from = to;
   }
-  return { ...reader.summary(), outline };
+  return { ...reader.summary(), outline, valuesFrom };
 }
 
 /** Checks parts as they pass. Its `file` is taken to be the outline. */
@@ -150,8 +158,12 @@ export class SummaryReader {
   /** The partitions that have job states, and the pages of steps, each with its group. */
   private readonly sharePartitions = new Set<string>();
   private readonly stepPages = new Set<string>();
+  readonly values: ValueCheck;
+  private isAtValues = false;
 
-  constructor(private readonly file: BackupFile) {}
+  constructor(private readonly file: BackupFile) {
+    this.values = new ValueCheck(file);
+  }
 
   summary(): BackupSummary {
     const { file, cluster, store, users, offsets, origins, groups, maxSpans } = this;
@@ -168,6 +180,8 @@ export class SummaryReader {
     return {
       file,
       outline: WHOLE_FILE,
+      valuesFrom: PREAMBLE_BYTES,
+      lostValues: [...this.values.lost],
       messagesByTopic,
       overtaken,
       covered,
@@ -190,13 +204,8 @@ export class SummaryReader {
   }
 
   addPart(part: Part): void {
+    this.requireExpected(part);
     const { file, topics } = this;
-    if ("partition" in part && part.partition >= (topics.get(part.topic)?.partitions ?? 0)) {
-      throwCorrupt(file, `it has no topic for ${partitionLabel(part)}`);
-    }
-    if (part.kind !== "keys" && this.keys !== (this.store?.keys ?? 0)) {
-      throwCorrupt(file, "its count of keys does not match its contents");
-    }
     switch (part.kind) {
       case "store":
         if (this.store !== null) throwCorrupt(file, "it contains the key-value store twice");
@@ -243,10 +252,33 @@ export class SummaryReader {
         return;
       case "user":
         return void this.users.push(part.user);
+      case "value":
+        return this.values.addValue(part);
+      case "values":
+        this.isAtValues = true;
+        return this.requireCounts(part);
       case "end":
-        if (part.topics === topics.size && part.messages === this.messages) return;
-        throwCorrupt(file, "its counts of topics and messages do not match its contents");
+        this.requireCounts(part);
+        return this.values.requireComplete();
     }
+  }
+
+  private requireExpected(part: Part): void {
+    const { file, topics } = this;
+    if ("partition" in part && part.partition >= (topics.get(part.topic)?.partitions ?? 0)) {
+      throwCorrupt(file, `it has no topic for ${partitionLabel(part)}`);
+    }
+    if (part.kind !== "keys" && this.keys !== (this.store?.keys ?? 0)) {
+      throwCorrupt(file, "its count of keys does not match its contents");
+    }
+    if (part.kind !== "end" && this.isAtValues !== (part.kind === "value")) {
+      throwCorrupt(file, "its large values do not follow all its other parts");
+    }
+  }
+
+  private requireCounts({ topics, messages }: PartOf<"values" | "end">): void {
+    if (topics === this.topics.size && messages === this.messages) return;
+    throwCorrupt(this.file, "its counts of topics and messages do not match its contents");
   }
 
   private addKeys({ entries }: PartOf<"keys">): void {
@@ -316,7 +348,8 @@ export class SummaryReader {
     this.sharePartitions.add(key);
   }
 
-  private addSteps({ page: { group, topic, number, records } }: PartOf<"work_steps">): void {
+  private addSteps({ page }: PartOf<"work_steps">): void {
+    const { group, topic, number, records } = page;
     const key = `${group} ${topic} ${number}`;
     const hasJobs = ({ partition }: { partition: number }) =>
       this.groupsWithSteps.has(group) &&
@@ -325,5 +358,6 @@ export class SummaryReader {
       throwCorrupt(this.file, `the steps of group ${group} in topic ${topic} are inconsistent`);
     }
     this.stepPages.add(key);
+    this.values.addRecords(page);
   }
 }

@@ -15,7 +15,7 @@ import { currentSharePartitions } from "../jobs/search/job_search.ts";
 import { bytesOfMessage, bytesOfNotice, type CoordinatorOutbox } from "./outbox/outbox.ts";
 import type { SharePartition } from "../jobs/table/work_group.ts";
 import { WorkTable } from "../jobs/table/work_table.ts";
-import type { JobRecord } from "./job_record.ts";
+import { hasLargeValues, type JobRecord } from "./job_record.ts";
 import { pagesOfItems, withTimes } from "./saved_steps.ts";
 
 interface FrozenPartition extends Omit<SharePartition, "table"> {
@@ -111,6 +111,9 @@ export class BackupView {
       const records = page.map((record) => ({
         sharePartition: number,
         record: withTimes({ ...record, partition }, dateOf),
+        references: hasLargeValues(record)
+          ? record.steps.flatMap(({ largeValue }) => largeValue ?? [])
+          : null,
       }));
       yield { ...EMPTY, records };
     }

@@ -18,7 +18,7 @@ import { type ParentLink, parentLink } from "../../protocol/jobs/parent_link.ts"
 import { WORKFLOWS_LEVEL } from "../../base/levels.ts";
 import { type EndMessage, type Lifetime, lifetimeField } from "../../protocol/jobs/job_versions.ts";
 import { bytesOfSent } from "../../protocol/jobs/job_messages.ts";
-import { valueReferenceField } from "../../protocol/jobs/large_values.ts";
+import { type LargeValue, valueReferenceField } from "../../protocol/jobs/large_values.ts";
 
 /** All times of a stored step are log times. */
 export const storedStep = t.record({
@@ -240,6 +240,12 @@ export function hasStoredFailure(record: Pick<JobRecord, "steps"> | undefined): 
 
 export function hasLargeValues(record: Pick<JobRecord, "steps"> | null | undefined): boolean {
   return record?.steps.some(({ largeValue }) => largeValue) ?? false;
+}
+
+/** Returns whether a step has been restored with a large value, but not yet with its chunks. */
+export function awaitsChunks(step: StoredStep | undefined, { id, bytes }: LargeValue): boolean {
+  const reference = step?.largeValue;
+  return reference?.id === id && reference.bytes === bytes && reference.bounds.length === 0;
 }
 
 /** Returns the size of the values that a job has on the disk. */

@@ -21,7 +21,8 @@ export function recordFrom(sharePartition: number, saved: SavedRecord): JobRecor
     ...step,
     suspendedDelivery: 0,
     lastSave: null,
-    largeValue: null,
+    // The restore adds the chunks later. Without them, the value reads as lost.
+    largeValue: step.largeValue ? { ...step.largeValue, bounds: [] } : null,
   }));
   const { interruptedAfter, hasReportedDeath } = saved;
   const fields = { steps, signals, signalRequests, link, cancelledBy };

@@ -22,7 +22,12 @@ import {
   MAX_SIGNAL_IDS,
   MAX_STEP_VALUE_BYTES,
 } from "../../protocol/jobs/job_versions.ts";
-import { SIGNAL_ID_BYTES } from "./job_record.ts";
+import { bytesOfStepValues, SIGNAL_ID_BYTES } from "./job_record.ts";
+import {
+  MAX_JOB_VALUES_BYTES,
+  MAX_LARGE_VALUE_BYTES,
+  MAX_VALUE_ID_LENGTH,
+} from "../../protocol/jobs/large_values.ts";
 import { sentence, type Text } from "../../base/text/sentence.ts";
 import { topicNoun } from "../../protocol/nouns.ts";
 
@@ -86,6 +91,7 @@ export function problemOfPage(page: StepsPage): Text | null {
 
 function isValidRecord(record: SavedRecord): boolean {
   const { steps, signals } = record;
+  const restored = recordFrom(0, record);
   const names = [
     ...[...steps, ...signals].map(({ name }) => name),
     ...steps.flatMap((
@@ -93,7 +99,8 @@ function isValidRecord(record: SavedRecord): boolean {
     ) => [...signals ?? [], ...signal === null ? [] : [signal]]),
   ];
   return steps.length <= MAX_STEPS && signals.length <= MAX_SAVED_SIGNALS &&
-    bytesOfSavedRecord(record) <= MAX_SAVED_RECORD_BYTES &&
+    restored.bytes <= MAX_SAVED_RECORD_BYTES &&
+    bytesOfStepValues(restored) <= MAX_JOB_VALUES_BYTES && steps.every(hasValidLargeValue) &&
     new Set(steps.map(({ name }) => name)).size === steps.length &&
     names.every((name) => problemOfStepName(name) === null) &&
     signals.every(({ value }) => isValidValue(value)) &&
@@ -102,6 +109,14 @@ function isValidRecord(record: SavedRecord): boolean {
       error === null || (kind === "step" && value === null)
     ) &&
     steps.every(hasValidChildren) && (!record.lifetime || isValidLifetime(record.lifetime));
+}
+
+function hasValidLargeValue(step: SavedRecord["steps"][number]): boolean {
+  const { kind, value, error, endedAtMs, largeValue } = step;
+  if (!largeValue) return true;
+  const { id, bytes } = largeValue;
+  return kind === "step" && value === null && error === null && endedAtMs !== null &&
+    id.length <= MAX_VALUE_ID_LENGTH && bytes > 0 && bytes <= MAX_LARGE_VALUE_BYTES;
 }
 
 function isValidLifetime({ restarts, state, endMessages }: Lifetime): boolean {

@@ -45,7 +45,11 @@ import { MAX_STEP_VALUE_BYTES } from "../../protocol/jobs/job_versions.ts";
 import { answerOf, deliveredSteps } from "../../protocol/jobs/delivered_steps.ts";
 import { sentence } from "../../base/text/sentence.ts";
 import { groupNoun } from "../../protocol/nouns.ts";
-import { largeValuesIn, type ValueReference } from "../../protocol/jobs/large_values.ts";
+import {
+  largeValuesIn,
+  MAX_REFERENCE_BYTES,
+  type ValueReference,
+} from "../../protocol/jobs/large_values.ts";
 import {
   type Deferral,
   RECORD_BUSY,
@@ -71,8 +75,6 @@ export const FENCED: StepResponse = {
 };
 /** An upper bound for the encoded size of a write without its texts and messages. */
 const WRITE_BYTES = 400;
-/** The same for the reference to an uploaded value, whose chunks may all lie apart. */
-const REFERENCE_BYTES = 2_500;
 
 export function refused(code: ErrorCode, message: string): StepResponse {
   return { ...FENCED, status: "refused", error: { code, message } };
@@ -211,7 +213,7 @@ export class StepTracker {
       : 0;
     const textLength = signals.reduce((sum, { length }) => sum + length, name.length + errorLength);
     const valueBytes = request.upload
-      ? REFERENCE_BYTES
+      ? MAX_REFERENCE_BYTES
       : Math.min(3 * (value?.length ?? 0), MAX_STEP_VALUE_BYTES);
     const writes = (forMs ?? untilMs) === null ? 1 : 2;
     const bytes = writes * WRITE_BYTES + 3 * textLength + valueBytes + bytesOfAllSent(messages) +

@@ -8,6 +8,7 @@ import type { SharePartition } from "../jobs/table/work_group.ts";
 import { hasTimedOut, noticesForChildren } from "./children.ts";
 import {
   awaitsCancellation,
+  awaitsChunks,
   emptyRecord,
   isOpen,
   isVersioned,
@@ -73,14 +74,13 @@ export function applyWrite(context: StepContext, write: StepWrite): void {
   if (kind === "step") context.change(owner, "advance", offset, { delivery });
 }
 
-/** A move needs no running delivery, because the value of a step never changes. */
+/** Stores a moved or restored value. It needs no running delivery, because a value never changes. */
 export function applyMove({ state: { records } }: StepContext, moved: MovedValue): void {
   const { sharePartition, offset, restarts, name, largeValue } = moved;
   const record = records.get(sharePartition, offset);
   const step = stepNamed(record, name);
-  if (step?.kind !== "step" || step.value === null || lifetimeOf(record).restarts !== restarts) {
-    return;
-  }
+  if (step?.kind !== "step" || lifetimeOf(record).restarts !== restarts) return;
+  if (step.value === null && !awaitsChunks(step, largeValue)) return;
   records.set(withStep(record!, { ...step, value: null, largeValue }));
 }
 

@@ -4,7 +4,7 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { JOB_STEPS_LEVEL, WORKFLOWS_LEVEL } from "../../base/levels.ts";
+import { JOB_STEPS_LEVEL, LARGE_VALUES_LEVEL, WORKFLOWS_LEVEL } from "../../base/levels.ts";
 import { leaseFields } from "./backups.ts";
 import { contentFields } from "../jobs/job_messages.ts";
 import {
@@ -20,6 +20,7 @@ import { savedSharePartition, workSettings } from "../jobs/work.ts";
 import { fencedBy, harmlessBecause } from "../../base/requests/effects.ts";
 import { lifetimeField } from "../jobs/job_versions.ts";
 import { utf8Length } from "../../base/encoding/bytes.ts";
+import { largeValueField, valueReference } from "../jobs/large_values.ts";
 import { MAX_RESULT_BYTES } from "../jobs/job_results.ts";
 
 const BACKUP = { since: JOB_STEPS_LEVEL, act: "back up jobs with steps" } as const;
@@ -33,6 +34,8 @@ const savedRecord = t.record({
     token: t.nullable(t.token),
     error: stepErrorField,
     refuseLate: refuseLateField,
+    /** It has no offsets, so a restore cannot refer to the chunks of another job. */
+    largeValue: largeValueField,
   })),
   signals: t.list(recordedSignal),
   signalRequests: t.list(t.token),
@@ -125,7 +128,12 @@ const viewPage = t.record({
   jobs: t.list(
     t.record({ group: t.name, partitionId: t.token, number: t.whole, page: savedSharePartition }),
   ),
-  records: t.list(t.record({ sharePartition: t.whole, record: savedRecord })),
+  records: t.list(t.record({
+    sharePartition: t.whole,
+    record: savedRecord,
+    /** The references to the record's large values in the order of its steps, if it has any. */
+    references: t.since(LARGE_VALUES_LEVEL, t.nullable(t.list(valueReference)), null),
+  })),
   messages: t.list(t.record({
     sender: t.name,
     topic: t.name,

@@ -20,6 +20,9 @@ export const MAX_VALUE_ID_LENGTH = 64;
 /** A value up to this size stays in its record, because a reference to it would be no smaller. */
 export const MAX_UNMOVED_VALUE_BYTES = 64;
 
+/** An upper bound for the encoded size of a reference, whose chunks may all lie apart. */
+export const MAX_REFERENCE_BYTES = 2_500;
+
 export const largeValueFields = {
   /** It distinguishes the value from that of an equally named step before or after a restart. */
   id: t.token,

@@ -3,6 +3,7 @@
 import { TrilogError } from "../../../base/errors.ts";
 import {
   JOB_STEPS_LEVEL,
+  LARGE_VALUES_LEVEL,
   LATE_SIGNALS_LEVEL,
   levelOf,
   WORKFLOW_VERSIONS_LEVEL,
@@ -16,6 +17,7 @@ import {
   readStepsViewMethod,
   restoredTopicsMethod,
   restoreStepsMethod,
+  restoreValueMethod,
   resumeOutboxMethod,
   type StepsPage,
   type ViewPage,
@@ -27,6 +29,7 @@ import { isRefusing } from "../job_record.ts";
 import type { ClosedTopic } from "../outbox/withheld_pages.ts";
 import { problemOfPage, withTimes } from "../saved_steps.ts";
 import { hasSteps, ownerOf } from "../step_context.ts";
+import { throwAsTransient } from "./value_service.ts";
 import type { CoordinatorPartition } from "../../coordinator_partition.ts";
 import type { JobServiceOptions } from "../../jobs/service/group_call.ts";
 import { argumentWord } from "../../../base/text/shell_words.ts";
@@ -68,6 +71,7 @@ export function serveStepBackups(options: JobServiceOptions): void {
     if (page !== null && levelOf(call.caller) < WORKFLOWS_LEVEL) requireNoStoredFailure(page);
     if (page !== null && levelOf(call.caller) < WORKFLOW_VERSIONS_LEVEL) requireNoVersions(page);
     if (page !== null && levelOf(call.caller) < LATE_SIGNALS_LEVEL) requireNoRefusal(page);
+    if (page !== null && levelOf(call.caller) < LARGE_VALUES_LEVEL) requireNoLargeValue(page);
     return { page };
   });
   handle(restoreStepsMethod, async (partition, { page }, call) => {
@@ -76,6 +80,13 @@ export function serveStepBackups(options: JobServiceOptions): void {
     await restorePage(partition, options.client, page);
     coordinator.wake();
     return {};
+  });
+  handle(restoreValueMethod, async (partition, request, call) => {
+    const coordinator = await coordinatorFor(partition, call);
+    const next = await coordinator.steps.values.restores.receive(request).catch(throwAsTransient);
+    // A deposed leader may lack the record, and the restore would then skip its value.
+    if (next === null) await coordinator.confirmLeadership();
+    return { next };
   });
 }
 
@@ -105,6 +116,13 @@ function requireNoVersions({ records }: ViewPage): void {
 function requireNoRefusal({ records }: ViewPage): void {
   if (!records.some(({ record }) => record.steps.some(isRefusing))) return;
   const reason = "an unfinished job refuses late signals, which this release would omit. " +
+    "Use the release of the servers";
+  throw new TrilogError("invalid_argument", `Cannot back up the jobs with steps: ${reason}`);
+}
+
+function requireNoLargeValue({ records }: ViewPage): void {
+  if (records.every(({ references }) => references === null)) return;
+  const reason = "an unfinished job has large values, which this release would omit. " +
     "Use the release of the servers";
   throw new TrilogError("invalid_argument", `Cannot back up the jobs with steps: ${reason}`);
 }

@@ -95,7 +95,7 @@ function referencesOf(group: GroupCall, { job, address, values }: ReadRequest): 
  * An error of the value partition must not pass for one of the coordinator, or the caller would look
  * for another leader. Workers repeat a request after these two codes, and keep their leases.
  */
-function throwAsTransient(thrown: unknown): never {
+export function throwAsTransient(thrown: unknown): never {
   const error = toTrilogError(thrown);
   if (error.code === "invalid_argument" || error.code === "disk_full") throw error;
   const message = `Cannot reach the large values of the job: ${error.message}`;

@@ -16,7 +16,7 @@ import type { ValueTransport } from "./value_transport.ts";
  * first one. It has about `maxBytes` or less, and is empty only if its first chunk is gone.
  */
 export async function readPiece(
-  transport: ValueTransport,
+  transport: Pick<ValueTransport, "read">,
   references: readonly ValueReference[],
   from: number,
   maxBytes: number,

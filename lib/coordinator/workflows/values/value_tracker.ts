@@ -18,6 +18,7 @@ import type { RoundWrites } from "../round_writes.ts";
 import { leasedJobOf } from "../step_context.ts";
 import type { ValueHolds } from "./value_holds.ts";
 import { movableSteps, ValueMoves } from "./value_moves.ts";
+import { ValueRestores } from "./value_restores.ts";
 import type { ValueTransport } from "./value_transport.ts";
 import { type Uploader, ValueUploads } from "./value_uploads.ts";
 
@@ -49,6 +50,7 @@ export const RECORD_BUSY: Deferral = {
 
 export class ValueTracker implements Collaborator {
   readonly uploads: ValueUploads;
+  readonly restores: ValueRestores;
   readonly transport: ValueTransport;
   private readonly moves: ValueMoves;
 
@@ -56,6 +58,7 @@ export class ValueTracker implements Collaborator {
     const { clock, marks, holds, transport } = options;
     this.transport = transport;
     this.uploads = new ValueUploads({ clock, holds, transport });
+    this.restores = new ValueRestores({ machine: options.machine, uploads: this.uploads, writes });
     const onMoved = (record: JobRecord) => this.onStored(record);
     this.moves = new ValueMoves({ marks, holds, transport, writes, onMoved });
   }

@@ -596,6 +596,14 @@ const backupRows: readonly Row[] = [
   row(CLUSTER, protocol.restoreStepsMethod, {
     page: { ...protocol.EMPTY_STEPS, group: "restored", topic, number: 0 },
   }),
+  row(CLUSTER, protocol.pinValuesMethod, { ...backup, pinMs: 0, isRenewal: true }),
+  row(CLUSTER, protocol.backupChunksMethod, { ...backup, ranges: [] }),
+  row(CLUSTER, protocol.restoreValueMethod, {
+    job: { group: "restored", topic, partition: 0, offset: 0 },
+    value: { name: "page", id: "v", bytes: 1 },
+    from: 0,
+    piece: new Uint8Array(1),
+  }),
   row(CLUSTER, protocol.stageUsersMethod, { ...restore, users: [] }),
   row(CLUSTER, protocol.openRestoreMethod, {
     ...restore,

@@ -35,7 +35,10 @@ async function backUpAndRestore(world: World, stage: Stage): Promise<void> {
   await world.settle(stage.send("PUT /kv/{key}", name, { value: "older" }));
   await world.createTopic("aged", { retentionMs: 86_400_000 });
   await world.produce("aged", "m");
+  await world.settle(storeLargeValue(stage, "restored-agent"));
   const file = await world.backUp();
+  await world.settle(stage.send("DELETE /groups/{group}", "restored-agent"));
+  await world.settle(stage.send(protocol.deleteTopicMethod, "restored-agent"));
   await world.settle(stage.send(protocol.deleteTopicMethod, "aged"));
   for (const route of ["DELETE /groups/{group}", "DELETE /kv/{key}"]) {
     await world.settle(stage.send(route, name));
@@ -61,8 +64,8 @@ async function runWorkflow(stage: Stage): Promise<void> {
   await report(stage, "parent", "wait", { name: "b", signals: ["go"] });
 }
 
-async function storeLargeValue(stage: Stage): Promise<void> {
-  const agent = stage.client.workflow("agent", { version: 1, history: false });
+async function storeLargeValue(stage: Stage, name = "agent"): Promise<void> {
+  const agent = stage.client.workflow(name, { version: 1, history: false });
   const worker = agent.process(async (job) => {
     await job.step("page", () => "x".repeat(300_000));
     await job.waitFor("go");
@@ -163,7 +166,9 @@ export function observe(stage: Stage): Promise<unknown> {
       stage.send("GET /groups/{group}/jobs", name)
     ),
     stage.send("GET /groups/{group}/results", "saved"),
-    stage.send("GET /groups/{group}/job/timeline", "agent", { id: "a" }),
+    ...["agent", "restored-agent"].map((name) =>
+      stage.send("GET /groups/{group}/job/timeline", name, { id: "a" })
+    ),
     stage.send("GET /kv/{key}", "saved"),
     stage.send(protocol.listGroupsMethod, ""),
     stage.send(protocol.describeGroupMethod, "log").then((group) => groupProgress(client, group)),
