@@ -65,7 +65,7 @@ export function narrowed(seed: number, given: Selection): Selection {
   if (added !== undefined) return { ...selection, addedWorkload: added[0] };
   const hasVersions = new Prng(seed ^ 0x7e6710).chance(VERSIONS_PROBABILITY);
   if (hasVersions) return { ...selection, addedWorkload: "versions" };
-  const hasCarts = new Prng(seed ^ 0xca275).chance(CARTS_PROBABILITY);
+  const hasCarts = new Prng(seed ^ 0xca277).chance(CARTS_PROBABILITY);
   return hasCarts ? { ...selection, addedWorkload: "carts" } : selection;
 }
 
