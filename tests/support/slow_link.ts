@@ -68,6 +68,7 @@ export class SlowLink implements Sockets {
   async connect(address: string, signal?: AbortSignal): Promise<Socket> {
     const number = this.connections += 1;
     await sleep(this.clock, this.handshakeRoundTrips * (this.up.delayMs + this.down.delayMs));
+    if (number <= this.lastSilent) await new Promise(() => {});
     const far = await this.sockets.connect(address, signal);
     const isSilent = () => number <= this.lastSilent;
     const inbox = new Inbox();

@@ -18,7 +18,7 @@ import type { Connection } from "./connection.ts";
 export const BULK_BYTES = 32 * 1024;
 /** The bytes for a live server without receipts are assumed to move at this rate, 128 kbit/s. */
 const SLOWEST_BYTES_PER_MS = 16;
-const PROBE_INTERVAL_MS = 400;
+const PROBE_INTERVAL_MS = 200;
 
 export interface Marker {
   hasReturned: boolean;
@@ -41,7 +41,8 @@ export interface TransferListener {
   /** The requests that end after this stream position are still on their way, and have just moved. */
   onMoved(position: number): void;
   onMarkerReturned(): void;
-  openProbe(): Probe;
+  /** `onHandshakeStep` is called whenever the new connection makes progress before its first answer. */
+  openProbe(onHandshakeStep: () => void): Probe;
 }
 
 export class TransferWatch {
@@ -120,11 +121,14 @@ export class TransferWatch {
       // A live server does not prove that this connection works, so the assumption has an end.
       const allowedMs = (this.markers[0].position - this.arrivedPosition) / SLOWEST_BYTES_PER_MS;
       if (this.clock.monotonicMs() - this.awaitedSinceMs > allowedMs) return this.close();
-      const probe = this.probe ??= this.listener.openProbe();
+      const probe: Probe = this.probe ??= this.listener.openProbe(() => this.recordLife(probe));
       const isAlive = await probe.send();
-      if (this.probe !== probe) return;
-      if (isAlive) this.listener.onMoved(this.markers[0].requestPosition);
-      this.scheduleProbe();
+      if (isAlive) this.recordLife(probe);
+      if (this.probe === probe) this.scheduleProbe();
     });
+  }
+
+  private recordLife(probe: Probe): void {
+    if (this.probe === probe) this.listener.onMoved(this.markers[0].requestPosition);
   }
 }

@@ -51,6 +51,11 @@ for (const level of [HIGHEST_LEVEL, 8]) {
     assertEquals(link.connections, level === 8 ? 2 : 1);
   });
 
+  test("a request is sent once although a handshake takes longer than its timeout", async (world) => {
+    world.link.up.delayMs = world.link.down.delayMs = 550;
+    assertEquals(await world.call("take", MEGABYTE), "answered after 9 s");
+  });
+
   test("a call waits for the requests ahead of it", async ({ call }) => {
     const calls = [call("take", MEGABYTE), call("echo", 1, { deadlineMs: 1_000 })];
     assertEquals(await Promise.all(calls), ["answered after 8 s", "answered after 8 s"]);
