@@ -8,6 +8,7 @@ import {
   type PartitionStatus,
   type SalvageResponse,
   STORE_PARTITION,
+  valuePartitionOf,
 } from "../../lib/protocol/mod.ts";
 import { broker, partition } from "./status_fixture.ts";
 
@@ -74,7 +75,12 @@ Deno.test("the dry run of a cut does not present the managers' offset as the who
 
 Deno.test("the dry run of an internal partition names its contents, and no messages or offsets", () => {
   const store = { topic: COORDINATOR_TOPIC, partition: STORE_PARTITION };
+  const values = { topic: COORDINATOR_TOPIC, partition: valuePartitionOf(0) };
   const texts = [
+    [dryRun(values, { isCut: true }), /holds step values; jobs that lose one become dead/],
+    [dryRun(values, { lostOffsets: [{ from: 1, to: 2 }] }), /loses some of its step values; jobs/],
+    [dryRun(values, { isCut: true, lastIndex: 0 }), /loses all of its step values/],
+    [dryRun({ topic: COORDINATOR_TOPIC }, { isCut: true }), /becomes dead if its large values/],
     [dryRun(store, { isCut: true }), /key-value store.*changes to its keys after entry 12/s],
     [dryRun(store, { isCut: true, lastIndex: 0 }), /all its keys are lost/],
     [dryRun({ topic: COORDINATOR_TOPIC }, { isCut: true }), /changes to its groups/],

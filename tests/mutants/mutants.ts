@@ -37,6 +37,7 @@ import { leakMutants } from "./leaks.ts";
 import { pythonMutants } from "./python.ts";
 import { lockMutants } from "./locks.ts";
 import { storeBackupMutants } from "./store_backups.ts";
+import { valueBackupMutants } from "./value_backups.ts";
 import type { Mutant } from "./mutant.ts";
 import { salvageMutants } from "./salvage.ts";
 import { permissionMutants } from "./permissions.ts";
@@ -114,6 +115,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...pythonMutants,
   ...lockMutants,
   ...storeBackupMutants,
+  ...valueBackupMutants,
   ...betweenFeatureMutants,
   ...foundByMixMutants,
   ...workflowVersionMutants,

@@ -8,16 +8,24 @@ import type { SavedWork } from "../../client/jobs/work_groups.ts";
 import {
   type ClusterMetadata,
   PAGE_SPANS,
+  type SavedJob,
   type StepsPage,
   type TopicMetadata,
+  type ValueReference,
 } from "../../protocol/mod.ts";
 import type { BatchHeader } from "../../protocol/batch/batch_header.ts";
 import type { Part } from "./backup_file.ts";
-import type { SavedValue } from "./backup_values.ts";
 import { MERGED_BYTES } from "./batch_merger.ts";
 
 /** A committed offset of a consumer group, which a backup stores as a `position` part. */
 export type SavedOffset = Omit<Extract<Part, { kind: "position" }>, "kind">;
+
+/** A large value of a saved record. */
+export interface SavedValue {
+  readonly job: SavedJob;
+  readonly name: string;
+  readonly reference: ValueReference;
+}
 
 /** The size and time limits of a backup. Tests use smaller values. */
 export interface BackupLimits {

@@ -21,9 +21,9 @@ import {
   viewStepsMethod,
 } from "../../protocol/mod.ts";
 import { CONCURRENT_GROUPS, type PagedWork, withErrorsAndResults } from "./backup_jobs.ts";
-import type { BackupContext } from "./backup_source.ts";
+import type { BackupContext, SavedValue } from "./backup_source.ts";
 import { type CoordinatorView, pagesOfViews } from "./backup_step_pages.ts";
-import { type SavedValue, valuesIn } from "./backup_values.ts";
+import { valuesIn } from "./backup_values.ts";
 import { mapConcurrently } from "./concurrency.ts";
 
 const REQUEST_MS = 30_000;

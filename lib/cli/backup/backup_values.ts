@@ -19,24 +19,16 @@ import {
   type Method,
   type PartitionRef,
   pinValuesMethod,
-  type SavedJob,
   type StepsPage,
   valuePartitionOf,
-  type ValueReference,
 } from "../../protocol/mod.ts";
-import type { BackupContext } from "./backup_source.ts";
+import type { BackupContext, SavedValue } from "./backup_source.ts";
 import type { CoordinatorView } from "./backup_step_pages.ts";
 
 const REQUEST_MS = 30_000;
 const RELEASE_MS = 2_000;
 /** A backup has at most this many values in memory. */
 const VALUES_READ_AHEAD = 8;
-
-export interface SavedValue {
-  readonly job: SavedJob;
-  readonly name: string;
-  readonly reference: ValueReference;
-}
 
 type PartitionCall = <Request extends PartitionRequest, Reply>(
   partition: PartitionRef,

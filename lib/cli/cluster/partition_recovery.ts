@@ -17,6 +17,7 @@ import {
   type ClusterStatus,
   COORDINATOR_TOPIC,
   isStorePartition,
+  isValuePartition,
   nextEpochOffset,
   type PartitionStatus,
   recoverPartitionMethod,
@@ -301,10 +302,9 @@ export function assessmentLines(
   const newOffsets = `. New messages begin at offset ${groupedNumber(nextOffset)}, above every ` +
     "offset used so far";
   const continuation = `from the log of ${survivor.broker}${isInternal ? "" : newOffsets}`;
-  const contents = isStorePartition(status) ? "the key-value store" : "the state of some groups";
   return [
     `${name} has lost its majority: of ${members.join(", ")} ${alive} ${condition}`,
-    ...(isInternal ? [`this internal partition holds ${contents}`] : []),
+    ...(isInternal ? [`this internal partition holds ${contentsOf(status)}`] : []),
     ...survivorLines,
     ...survivors.filter(({ isPartial }) => isPartial)
       .map(({ broker }) =>
@@ -317,6 +317,13 @@ export function assessmentLines(
       : `with --accept-loss it continues ${continuation}`,
     ...laterLossLines(assessment, recovered),
   ];
+}
+
+function contentsOf(status: PartitionStatus): string {
+  if (isStorePartition(status)) return "the key-value store";
+  if (isValuePartition(status)) return "step values; jobs that lose one become dead";
+  return "the state of some groups; a job that it brings back becomes dead if its large values " +
+    "have been deleted";
 }
 
 /**

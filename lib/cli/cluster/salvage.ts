@@ -14,6 +14,7 @@ import {
   type BrokerStatus,
   COORDINATOR_TOPIC,
   isStorePartition,
+  isValuePartition,
   type PartitionStatus,
   planSalvageMethod,
   type SalvageResponse,
@@ -65,6 +66,12 @@ export function salvageLines(status: PartitionStatus, survivor: SalvagedSurvivor
   const { broker, salvage } = survivor;
   const { lostOffsets, isCut, droppedEntries, endOffset, lastIndex } = salvage;
   if (!hasLosses(salvage)) return [`the replica on ${broker} is damaged, but no entry is corrupt`];
+  const heading = `the log on ${broker} is corrupt, and only a part of it can be salvaged:`;
+  // The offsets of chunks mean nothing to an operator.
+  if (isValuePartition(status)) {
+    const extent = isCut && lastIndex === 0 ? "all" : "some";
+    return [heading, `  it loses ${extent} of its step values; jobs that lose one become dead`];
+  }
   const ranges = lostOffsets.slice(0, MAX_LISTED_RANGES).map(({ from, to }) =>
     `  offsets ${groupedNumber(from)} to ${groupedNumber(to - 1)} are lost`
   );
@@ -82,7 +89,7 @@ export function salvageLines(status: PartitionStatus, survivor: SalvagedSurvivor
       groupedNumber(droppedEntries)
     })`;
   return [
-    `the log on ${broker} is corrupt, and only a part of it can be salvaged:`,
+    heading,
     ...ranges,
     ...(unlisted > 0 ? [`  --json lists ${counted(unlisted, "more range")}`] : []),
     ...(isCut ? [`  ${lost}${dropped}`] : []),

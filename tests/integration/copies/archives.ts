@@ -1,6 +1,7 @@
 /**
  * `deno task suite archives` copies a lone server under load with `tar` and `rsync`, and starts this
- * build on each copy. The server must work at once, or after the remedy that it prints.
+ * build on each copy. The server must work at once, or after the remedy that it prints. New
+ * agents with large values must run, and old ones must finish or die of a lost value.
  *
  *     --count N         the number of copies, of which half come from the earlier release (10)
  *     --release WHICH   the commit or the binary of that release (0.9.0)
@@ -40,12 +41,17 @@ interface Copy {
 async function takeCopies(
   harness: Harness,
   server: LoneServer,
-  program: string[],
+  program: string | null,
   tools: string[],
 ) {
   const data = harness.temporaryPath("data");
-  assert(await server.start(data, program) === "starts", server.process.text("stderr"));
+  assert(
+    await server.start(data, program ? [program] : harness.launcher) === "starts",
+    server.process.text("stderr"),
+  );
   const stopLoad = await server.startLoad();
+  // The earlier release has no large values.
+  const stopAgents = program === null ? await server.startAgents() : null;
   const copies: Copy[] = [];
   for (const tool of tools) {
     await sleep(500);
@@ -55,6 +61,7 @@ async function takeCopies(
     copies.push({ tool, directory });
   }
   await stopLoad();
+  await stopAgents?.();
   await server.process.terminate();
   return copies;
 }
@@ -64,11 +71,12 @@ async function check(harness: Harness, server: LoneServer, { directory }: Copy):
   assert(reaction !== "starts", "the server has not noticed the copy");
   if (reaction !== "jumps") await server.applyRemedy(directory);
   await server.assertWorks();
+  const agents = await server.checkAgents();
   const { stdout } = await harness.run(["explain", "--json", "--bootstrap", server.address]);
   assertStringIncludes(stdout, "started_on_copy");
   const salvaged = server.process.lines("stderr").filter((line) => line.includes("salvaging"));
   const outcome = reaction === "jumps" ? "jumps" : `${reaction}, and its remedy works`;
-  return `${outcome}; logs salvaged: ${salvaged.length}`;
+  return `${outcome}; logs salvaged: ${salvaged.length}; ${agents}`;
 }
 
 async function tryServer(source: string, program: string | null, first: number, last: number) {
@@ -81,7 +89,7 @@ async function tryServer(source: string, program: string | null, first: number, 
     );
     let failures = 0;
     for (
-      const copy of await takeCopies(harness, server, program ? [program] : harness.launcher, tools)
+      const copy of await takeCopies(harness, server, program, tools)
     ) {
       const outcome = await check(harness, server, copy).catch((thrown) => {
         failures += 1;

@@ -8,10 +8,12 @@ import {
   type RunningProcess,
   sleep,
 } from "../../../tools/harness/harness.ts";
+import { Agents } from "../../server/copies/agents.ts";
 
 export const NEW_JOBS = 50;
 /** The messages of the load go to these queues, and its jobs come from as many workflows. */
 const QUEUES = 4;
+const WAITING_AGENTS = 4;
 const REMEDY = /trilog recover \S+ --accept-loss/;
 
 export type Reaction = "starts" | "warns" | "jumps" | "refuses";
@@ -20,6 +22,7 @@ export class LoneServer {
   process!: RunningProcess;
   /** Each start gets a new port, as a copy often gets a new machine. */
   address = "";
+  private oldAgents = 0;
 
   constructor(
     private readonly harness: Harness,
@@ -68,6 +71,43 @@ export class LoneServer {
       isStopped = true;
       await adding.finally(stop).finally(() => client.close());
     };
+  }
+
+  /** Parks agents with large values, and ends the older ones, until the returned function is called. */
+  async startAgents(): Promise<() => Promise<void>> {
+    const client = await Client.connect({ bootstrap: [this.address] });
+    const agents = new Agents(client);
+    const parkNext = async () => {
+      const number = this.oldAgents++;
+      await agents.park(`old-${number}`);
+      if (number >= WAITING_AGENTS) await agents.finish(`old-${number - WAITING_AGENTS}`);
+    };
+    while (this.oldAgents < WAITING_AGENTS) await parkNext();
+    let isStopped = false;
+    const adding = (async () => {
+      for (; !isStopped; await sleep(300)) await parkNext();
+    })();
+    return async () => {
+      isStopped = true;
+      await adding.finally(() => agents.stop()).finally(() => client.close());
+    };
+  }
+
+  /** Checks that new agents run, and returns what has become of the old ones, if there were any. */
+  async checkAgents(): Promise<string> {
+    const client = await Client.connect({ bootstrap: [this.address] });
+    const agents = new Agents(client);
+    const ids = (prefix: string, length: number) =>
+      Array.from({ length }, (_, number) => `${prefix}-${number}`);
+    try {
+      await Promise.all(ids("new", WAITING_AGENTS).map((id) => agents.park(id)));
+      const old = await Promise.all(ids("old", this.oldAgents).map((id) => agents.outcomeOf(id)));
+      await Promise.all(ids("new", WAITING_AGENTS).map((id) => agents.finish(id)));
+      const count = (outcome: string) => old.filter((one) => one === outcome).length;
+      return `old agents done: ${count("done")}, dead of a lost value: ${count("dead")}`;
+    } finally {
+      await agents.stop().finally(() => client.close());
+    }
   }
 
   /** Checks that new jobs run, that each of their messages arrives once, and that a new topic is empty. */

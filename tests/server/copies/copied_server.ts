@@ -111,8 +111,11 @@ export class CopiedServer {
     });
   }
 
-  /** Adds jobs and changes topics, and returns the disk at `count` moments. The load's program ends. */
-  async momentsUnderLoad(count: number): Promise<Moment[]> {
+  /**
+   * Adds jobs and changes topics, and returns the disk at `count` moments. `between` follows each
+   * moment. The load's program ends.
+   */
+  async momentsUnderLoad(count: number, between = async (_: number) => {}): Promise<Moment[]> {
     const { cluster } = this;
     const program = this.newProgram();
     const invoices = startWorker(program, new Set());
@@ -124,6 +127,7 @@ export class CopiedServer {
     for (let number = 0; number < count; number += 1) {
       moments.push(this.moment());
       await cluster.settle(runJob(program, `old-${number}`));
+      await between(number);
       this.oldQueues.push(`old-${number}`);
       await cluster.settle(program.client.kv.set("key", String(number)));
       await cluster.run(cluster.random.between(200, 1_200));

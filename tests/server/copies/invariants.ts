@@ -2,9 +2,11 @@
 
 import { assert, assertEquals } from "@std/assert";
 import type { CrashKind } from "../../../lib/verify/sim/disk/disk.ts";
+import { Agents } from "./agents.ts";
 import { CopiedServer, tornCopy } from "./copied_server.ts";
 
 const CRASHES: readonly CrashKind[] = ["kill", "power", "lost"];
+const OLD_AGENTS = ["first", "second", "third"];
 
 /** Starts the server so that it crashes after some of its disk operations, counted from this call. */
 async function startAndCrash(server: CopiedServer, operations: number): Promise<void> {
@@ -22,8 +24,14 @@ async function startAndCrash(server: CopiedServer, operations: number): Promise<
 export async function jumpsFromAnyMixture(seed: number): Promise<void> {
   // Small segments make files of the managers' log vanish during some of the copies.
   const server = await CopiedServer.start(seed, { managerSegmentBytes: seed % 2 ? 4_096 : 65_536 });
-  const { machine, cluster: { random } } = server;
-  const moments = await server.momentsUnderLoad(4);
+  const { machine, cluster, cluster: { random } } = server;
+  const program = server.newProgram();
+  const before = new Agents(program.client);
+  const moments = await server.momentsUnderLoad(4, async (number) => {
+    if (number < OLD_AGENTS.length) await cluster.settle(before.park(OLD_AGENTS[number]));
+    if (number === 1) await cluster.settle(before.finish(OLD_AGENTS[0]));
+  });
+  program.process.kill();
   machine.stop("kill");
   server.unpack(tornCopy(moments, random));
   for (let crashes = random.below(4); crashes > 0; crashes -= 1) {
@@ -33,6 +41,10 @@ export async function jumpsFromAnyMixture(seed: number): Promise<void> {
   await server.untilReady();
   assert(server.offsetRange > 0);
   await server.assertWorks();
+  const after = new Agents(server.newProgram().client);
+  await cluster.settle(after.park("new"), 300_000);
+  for (const id of OLD_AGENTS) await cluster.settle(after.outcomeOf(id), 300_000);
+  await cluster.settle(after.finish("new"), 300_000);
 }
 
 /** Returns to one moment three times, by a copy or by a snapshot with `trilog recover`. */
