@@ -162,12 +162,14 @@ Deno.test("a resumed restore stores each value once, and an abandoned one keeps 
   await restored.settle(abandonRestore(restored.client, restoreIdOfFile(file)));
   await restored.cluster.run(30_000);
   assert(valueBytesOf(restored) < 600_000, `${valueBytesOf(restored)} bytes are left`);
+  const chunkCount = () => valueLeaderOf(restored, "agents").served.machine.endOffset;
+  const before = chunkCount();
   await interrupt();
   await restored.cluster.run(10_000);
   const { program, pieces } = restorer(restored);
   await restored.restore(file, {}, program);
   assert(pieces.length < 9, `${pieces.length} pieces`);
-  assert(valueBytesOf(restored) < 5 * MIB);
+  assertEquals(chunkCount() - before, 10 + 128);
   await assertContinues(restored);
 });
 
