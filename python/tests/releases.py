@@ -66,9 +66,10 @@ class Releases:
 
         return job.step(name, run, **options)
 
-    def declare(self, handler, version, **options):
+    def declare(self, handler, version, concurrency=None, **options):
         queue = self._client.workflow(self.name, version=version, **{"backoff": 0, **options})
-        queue.handler(self.form(handler))
+        declare = queue.handler(concurrency=concurrency) if concurrency else queue.handler
+        declare(self.form(handler))
         return queue
 
     def deploy(self, handler, version, **options):

@@ -246,7 +246,7 @@ def test_signals_with_ids_queue_and_count_once(server, releases):
     assert job.result(PATIENCE) == ["a", "b", "c"]
 
 
-def test_a_value_and_a_state_have_up_to_256_kib(releases):
+def test_a_value_has_up_to_4_mib_and_a_state_up_to_256_kib(releases):
     async def handle(job):
         if job.restarts:
             return len(job.data)
@@ -254,10 +254,11 @@ def test_a_value_and_a_state_have_up_to_256_kib(releases):
         await job.step("read", lambda _: "x" * step_size)
         await job.restart("x" * state_size)
 
-    queue, largest = releases.deploy(handle, 1), 256 * 1024 - len('""')
-    assert queue.add([largest, largest]).result(PATIENCE) == largest
-    for sizes in ([largest + 1, 0], [0, largest + 1]):
-        with fails_with("job_failed", "the limit is 262,144"):
+    queue = releases.deploy(handle, 1)
+    value, state = 4 * 1024 * 1024 - len('""'), 256 * 1024 - len('""')
+    assert queue.add([value, state]).result(PATIENCE) == state
+    for sizes, limit in (([value + 1, 0], "4,194,304"), ([0, state + 1], "262,144")):
+        with fails_with("job_failed", f"the limit is {limit}"):
             queue.add(sizes).result(PATIENCE)
 
 

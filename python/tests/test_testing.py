@@ -113,8 +113,8 @@ def test_children_have_the_limits_of_a_server(trilog_run):
         return [(one.omitted, len(one.result or "")) for one in outcomes]
 
     assert trilog_run(parent, [10, 1, 2]).result == [[False, 50_000]] * 8 + [[True, 0]] * 2
+    assert trilog_run(parent, [10, 1, 3]).state == "done"
     for data, reason in [
-        ([10, 1, 3], "at most 524,288 bytes"),
         ([1_001, 1, 0], "children of 'all': the limit is 1,000"),
         ([100, 4_000, 0], "children of 'all': they have at least 403,600 bytes"),
     ]:

@@ -88,6 +88,8 @@ const ROUTE_FLAGS: { readonly [Name in RouteName]?: RouteFlags } = {
   "POST /topics/{topic}/groups/{group}/log": BATCH,
   "POST /topics/{topic}/groups/{group}/step": BATCH,
   "POST /topics/{topic}/groups/{group}/values": BATCH,
+  "POST /topics/{topic}/groups/{group}/download": BATCH,
+  "POST /groups/{group}/job/download": BATCH,
   "POST /topics/{topic}/groups/{group}/save": BATCH,
   "POST /topics/{topic}/groups/{group}/wait": BATCH,
   "POST /topics/{topic}/groups/{group}/restart": BATCH,

@@ -27,7 +27,10 @@ class Terms(TypedDict):
     keeps_results: bool
     #: It is omitted unless the queue stores the log lines of its jobs.
     keeps_logs: NotRequired[bool]
+    #: It is omitted below feature level 9.
+    stores_large_values: NotRequired[bool]
     timeout_seconds: NotRequired[float]
+    lease_seconds: NotRequired[float]
     #: The monotonic time after which the supervisor releases a job that has not started.
     start_deadline: NotRequired[float]
     cluster: NotRequired[str | None]
@@ -72,6 +75,9 @@ class RetryRule(NamedTuple):
 
 
 class Attempt:
+    #: It is False for a run whose responses come from its own process.
+    has_cluster = True
+
     def __init__(self, reporter: Reporter, queue: Definition, job: Fields, terms: Terms) -> None:
         self.reporter = reporter
         self.queue = queue
@@ -86,6 +92,8 @@ class Attempt:
         self.started_at = 0.0
         #: The time from which the timeout counts.
         self.timed_from = 0.0
+        #: Whether a large value is being sent or read, during which the attempt cannot time out.
+        self.is_transferring = False
         #: The first rule that names an exception decides. A Django task has its own.
         self.retry_rules = [RetryRule(queue.retry_for)]
         #: The steps that may have had their effects in this run, although they are not stored.

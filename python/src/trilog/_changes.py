@@ -44,7 +44,13 @@ class Values:
     def stored(
         self, value: object, kind: Any, action: str, max_bytes: int = MAX_VALUE_BYTES
     ) -> Any:
-        """Returns a result, a step, a cursor or a signal in JSON's types.
+        """Returns a result, a step, a cursor or a signal in JSON's types."""
+        return self.stored_with_text(value, kind, action, max_bytes)[0]
+
+    def stored_with_text(
+        self, value: object, kind: Any, action: str, max_bytes: int
+    ) -> tuple[Any, str]:
+        """Like `stored`, but also returns the JSON text.
 
         A secret causes only a warning, because a refusal would make a job dead after its work.
         """
@@ -61,7 +67,7 @@ class Values:
                 if is_strict:
                     raise
         _report(self.queue, kind, change, action, is_strict)
-        return plain
+        return plain, text
 
     def _check_constraints(self, received: object, kind: Any, action: str) -> None:
         """Even a strict queue only warns, because the value arrives as it was sent."""

@@ -303,6 +303,10 @@ class TimelineStepDict(TypedDict):
     children: list[TimelineChildDict]
     #: The stored failure of a step, which then has no value. It is absent otherwise.
     error: NotRequired[StepFailureDict]
+    #: The size of an omitted value. A timeline has only the newest 1 MiB of large values.
+    omitted_bytes: NotRequired[int]
+    #: The id with which the HTTP API returns an omitted value.
+    value_id: NotRequired[str]
 
 
 class PendingSignalDict(TypedDict):

@@ -241,7 +241,8 @@ class Job(BaseJob[Input]):
         In a workflow, a step that fails raises `Suspended` and is retried. After the workflow's
         retries or its own fewer `retries`, or after a `PermanentError`, it raises `StepError`.
 
-        The value has up to 256 KiB. Only `AsyncJob.step` takes a `timeout`.
+        The value has up to 4 MiB as JSON, and those of all steps 64 MiB. Below feature level 9,
+        the limits are 256 and 512 KiB. Only `AsyncJob.step` takes a `timeout`.
         """
         if timeout is not None:
             reason = (

@@ -24,8 +24,10 @@ from ._errors import TrilogError, invalid
 from ._interruptions import is_interruption
 
 MAX_VALUE_BYTES = 65_536
-#: The limit of a step's value, a cursor and a restart's state, from feature level 8.
+#: The limit of a cursor and a restart's state, and at feature level 8 also of a step's value.
 MAX_STEP_VALUE_BYTES = 256 * 1024
+#: The limit of a step's value from feature level 9.
+MAX_LARGE_VALUE_BYTES = 4 * 1024 * 1024
 #: A server refuses deeper values, and pickle cannot pass much deeper ones to the supervisor.
 _MAX_DEPTH = 100
 #: An integer with fewer digits is within the range of a float.

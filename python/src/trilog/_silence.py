@@ -16,7 +16,7 @@ LATE_COPIES_LEVEL = 8
 DOUBT_SECONDS = 60
 #: For this long after a server's return, its connections may still wait for TCP to resend.
 RETURN_SECONDS = 10
-_WRITE_ROUTES = ("step", "save", "wait", "version", "restart")
+_WRITE_ROUTES = ("step", "save", "wait", "version", "restart", "upload")
 #: A lease or a registration fences these routes at every level.
 _FENCED_ROUTES = frozenset(
     ("renew", "done", "retry", "release", "reject", "producer", "consumer", *_WRITE_ROUTES)
@@ -27,7 +27,7 @@ Verdict = Literal["heard", "doubtful", "silent"]
 
 def protecting_level(method: str, path: str, has_identity: bool) -> float:
     """Returns the feature level from which a repeated request has no second effect."""
-    if method == "GET" or path == "/jobs/search":
+    if method == "GET" or path == "/jobs/search" or path.endswith(("/download", "/values")):
         return 0
     if has_identity or path.endswith("/log"):
         return LATE_COPIES_LEVEL

@@ -65,6 +65,8 @@ class TimelineStep:
     children: list[TimelineChild]
     #: The failure of a step, which then has no value.
     error: StepFailure | None = None
+    #: The size of a large value that has been omitted, or None.
+    omitted_bytes: int | None = None
 
 
 @dataclass(frozen=True)

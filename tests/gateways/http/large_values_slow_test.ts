@@ -77,3 +77,28 @@ Deno.test("a large text that is not JSON is refused, and its job goes on", () =>
     );
     assertEquals((await post("step", job, { name: "a", value: 1 })).value, 1);
   }));
+
+Deno.test("pieces that divide a character are uploaded, and return to a worker and to a reader", () =>
+  withJob(async ({ world, post, job }) => {
+    const bytes = new TextEncoder().encode(JSON.stringify("é".repeat(MIB)));
+    const step = { name: "a", upload: { id: "v", bytes: bytes.length } };
+    assertEquals((await post("step", job, step)).code, "upload_needed");
+    const odd = await post("upload", job, { ...step, from: 0, text: "less than a chunk" });
+    assertEquals(odd.code, "invalid_argument");
+    for (let from = 0; from < bytes.length;) {
+      const base64 = bytes.subarray(from, from + MIB / 4).toBase64();
+      from = (await post("upload", job, { ...step, from, base64 })).next;
+    }
+    assertEquals((await post("step", job, step)).value_omitted, true);
+    const { steps: [stored] } = await world.ok(`GET ${GROUP}/job/timeline`, { id: "a" });
+    const large_values = [{ name: "a", id: stored.value_id, bytes: stored.omitted_bytes }];
+    const read = (from) => {
+      const piece = { large_values, from, max_bytes: 1 };
+      const ofReader = world.ask(`POST ${GROUP}/job/download`, { id: "a", ...piece });
+      return Promise.all([post("download", job, piece), ofReader]);
+    };
+    for (const { base64 } of await read(0)) assert(base64 === bytes.slice(0, 32_768).toBase64());
+    for (const { text } of await read(bytes.length - 1)) assertEquals(text, '"');
+    await post("done", job);
+    assertEquals((await read(0)).map(({ code }) => code), ["fenced", "no_such_job"]);
+  }));

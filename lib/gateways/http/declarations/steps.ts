@@ -6,6 +6,7 @@ import { MAX_SIGNALS, MAX_STEP_NAME_BYTES, STEP_KINDS } from "../../../protocol/
 import { type Declarations, groupField, topicField } from "../schema/declaration.ts";
 import { object, optional, record, required } from "../schema/object_schema.ts";
 import {
+  base64,
   flag,
   list,
   nullable,
@@ -74,6 +75,7 @@ export const timelineStep = record("TimelineStep", {
     whole,
     "The size of a value that has been omitted. A timeline has only the newest large values that fit into 1 MiB.",
   ),
+  value_id: optional(text, "The `id` with which the route `download` returns an omitted value."),
   started_at: required(time, "The time at which the step or the wait began."),
   ended_at: required(nullable(time), "The time at which it ended, or null during a wait."),
   attempt: required(whole, "The number of the attempt that stored the step or began the wait."),
@@ -132,6 +134,22 @@ export const timeline = {
   ),
 };
 
+const requestedValues = list(object("RequestedValue", largeValueFields));
+const uploadedValue = object("UploadedValue", {
+  id: required(text, "The id that the worker has chosen for this value, of up to 64 characters."),
+  bytes: largeValueFields.bytes,
+});
+
+const pieceRequest = {
+  large_values: required(requestedValues, "The values, whose JSON texts are concatenated."),
+  from: required(whole, "The position of the piece in the first value, in bytes."),
+  max_bytes: required(whole, "The size of the piece, which is kept between 32 and 512 KiB."),
+};
+const piece = {
+  text: optional(text, "The piece, if it is valid UTF-8. It may be shorter than requested."),
+  base64: optional(text, "Otherwise the piece in base64, because it divides a character."),
+};
+
 export const STEP_ROUTES = {
   "POST /topics/{topic}/groups/{group}/step": {
     operation: "storeStep",
@@ -149,6 +167,10 @@ export const STEP_ROUTES = {
       value_json: optional(
         rawText,
         "The value as JSON text in a string, for one that has more numbers or other items than a request may have.",
+      ),
+      upload: optional(
+        uploadedValue,
+        "A value that the route `upload` has received. After the error `upload_needed`, upload it again.",
       ),
       run_seconds: optional(seconds(), "How long the step ran, for the job's timeline."),
       messages: optional(sentMessages, "Messages that are sent once, if this value is stored."),
@@ -169,8 +191,9 @@ export const STEP_ROUTES = {
     },
     rules: {
       excludes: {
-        error: ["value", "value_json", "messages", "at_end", "at_end_or_death"],
-        value: ["value_json"],
+        error: ["value", "value_json", "upload", "messages", "at_end", "at_end_or_death"],
+        value: ["value_json", "upload"],
+        value_json: ["upload"],
       },
     },
     answers: {
@@ -192,7 +215,7 @@ export const STEP_ROUTES = {
     takes: {
       job,
       large_values: optional(
-        list(object("RequestedValue", largeValueFields)),
+        requestedValues,
         "Items of the job's `large_values`. Without any, the request only begins the timeout again, which a worker needs during a slow transfer.",
       ),
     },
@@ -202,6 +225,38 @@ export const STEP_ROUTES = {
         "The first of those values that fit into 1 MiB, and at least one. Request the others again. After the error `value_lost`, reject the job.",
       ),
     },
+  },
+  "POST /topics/{topic}/groups/{group}/upload": {
+    operation: "uploadValuePiece",
+    effect: fencedBy("the lease"),
+    does: "receive a piece of the JSON text of a step's value, and begin the job's timeout again",
+    path,
+    takes: {
+      job,
+      name,
+      upload: required(uploadedValue, "The whole value, as the step's own request will name it."),
+      from: required(whole, "The position of the piece in the value, in bytes."),
+      text: optional(
+        rawText,
+        "The piece. Unless it is the last, it has a multiple of 32 KiB in UTF-8, up to 512 KiB.",
+      ),
+      base64: optional(base64, "The piece as bytes, for one that divides a character."),
+    },
+    rules: { needsOneOf: ["text", "base64"], excludes: { text: ["base64"] } },
+    answers: {
+      next: required(
+        nullable(whole),
+        "The position of the next piece, which is 0 again after a failover. If it is null or the value's size, store the step.",
+      ),
+    },
+  },
+  "POST /topics/{topic}/groups/{group}/download": {
+    operation: "downloadValuePiece",
+    effect: READ,
+    does: "return a piece of the large values of a running job, and begin the job's timeout again",
+    path,
+    takes: { job, ...pieceRequest },
+    answers: piece,
   },
   "POST /topics/{topic}/groups/{group}/save": {
     operation: "saveCursor",
@@ -332,5 +387,13 @@ export const STEP_ROUTES = {
     effect: READ,
     does: "return the steps, waits and children of an unfinished job, and its parent",
     answers: timeline,
+  },
+  "POST /groups/{group}/job/download": {
+    ...oneJob,
+    operation: "downloadTimelineValuePiece",
+    effect: READ,
+    does: "return a piece of the values that the timeline of a job omits",
+    takes: { ...oneJob.takes, ...pieceRequest },
+    answers: piece,
   },
 } satisfies Declarations;

@@ -1,6 +1,6 @@
 /**
- * HTTP carries a large value whole, because each request has a connection of its own and so delays no
- * renewal. The gateway uploads and reads its pieces on behalf of the caller.
+ * A simple HTTP worker sends and receives a large value whole. The gateway then uploads and reads its
+ * pieces on behalf of the caller.
  */
 
 import { createHash } from "node:crypto";
@@ -53,7 +53,7 @@ export async function storeWithValue(
   const maxLength = (mayBeLarge ? MAX_LARGE_VALUE_BYTES : MAX_STEP_VALUE_BYTES) + 1;
   const request = { ...given, value: given.value?.slice(0, maxLength).toWellFormed() ?? null };
   let response = mayBeLarge && needsUpload(request) ? null : await send(request);
-  if (response === null || response.error?.code === "upload_needed") {
+  if (response === null || (response.error?.code === "upload_needed" && !request.upload)) {
     requireJson(request);
     // With this id, a repeated request continues its upload, or recognises its stored value.
     const id = createHash("sha256").update(request.value!).digest("hex").slice(0, 32);
@@ -65,7 +65,16 @@ export async function storeWithValue(
     );
     if (response.largeValue?.id === id) return response;
   }
-  if (!response.largeValue) return response;
+  return await withStoredValue(client, group, request, response);
+}
+
+async function withStoredValue(
+  client: ApiClient,
+  group: string,
+  request: StepRequest,
+  response: StepResponse,
+): Promise<StepResponse> {
+  if (!response.largeValue || response.largeValue.id === request.upload?.id) return response;
   const stored = { name: request.name, ...response.largeValue };
   const [value] = await readLargeValues(client, group, request, [stored]);
   return { ...response, value, largeValue: null };

@@ -59,7 +59,7 @@ export function timelineFields(
       name: step.name,
       kind: step.kind,
       value: embedded(step.value),
-      ...step.largeValue && { omitted_bytes: step.largeValue.bytes },
+      ...step.largeValue && { omitted_bytes: step.largeValue.bytes, value_id: step.largeValue.id },
       started_at: timeOf(step.startedAtMs),
       ended_at: optionalTime(step.endedAtMs),
       attempt: step.attempt,

@@ -20,11 +20,12 @@ import type { STEP_ROUTES } from "../declarations/steps.ts";
 import type { ApiClient, Exchange, Handlers } from "../exchange.ts";
 import { embedded } from "./job_fields.ts";
 import { knowsLargeValues, success } from "../message.ts";
-import { fencedError, readLargeValues, storeWithValue } from "./large_values.ts";
+import { fencedError, storeWithValue } from "./large_values.ts";
 import { optionalMs } from "../schema/schema.ts";
 import { type GivenMessage, sentMessageOf, timelineFields } from "./step_fields.ts";
 import { parseJobName } from "./work_requests.ts";
 import { pinnedTargetOf } from "./pinned_jobs.ts";
+import { pieceHandlers } from "./value_pieces.ts";
 import { NO_FIELDS } from "../../../client/workflows/step_requests.ts";
 
 interface StepInput {
@@ -37,7 +38,10 @@ interface StepInput {
 }
 
 type StepHandlers = Handlers<typeof STEP_ROUTES>;
-type WriteRoute = Extract<keyof StepHandlers, `POST /topics/${string}`>;
+type WriteRoute = Exclude<
+  Extract<keyof StepHandlers, `POST /topics/${string}`>,
+  keyof ReturnType<typeof pieceHandlers>
+>;
 
 function writeHandlers(client: ApiClient): Pick<StepHandlers, WriteRoute> {
   return {
@@ -57,6 +61,7 @@ function writeHandlers(client: ApiClient): Pick<StepHandlers, WriteRoute> {
         {
           kind: "step",
           runMs,
+          upload: input.upload ?? null,
           messages,
           endMessages: endMessages.length === 0 ? null : endMessages,
           error: error ? stepErrorOf(error) : null,
@@ -70,19 +75,6 @@ function writeHandlers(client: ApiClient): Pick<StepHandlers, WriteRoute> {
         ...failure && { error: stepErrorJson(failure) },
         ...isCancelling && { cancelling: true },
       });
-    },
-    async "POST /topics/{topic}/groups/{group}/values"(
-      exchange,
-      { group, job, large_values = [] },
-    ) {
-      const { delivery } = parseJobName(job);
-      const texts = await readLargeValues(
-        callerClient(client, exchange),
-        group,
-        delivery,
-        large_values,
-      );
-      return success({ values: texts.map((text) => embedded(text)) });
     },
     async "POST /topics/{topic}/groups/{group}/save"(exchange, input) {
       const messages = sentMessagesOf(client, input.messages);
@@ -124,6 +116,7 @@ function writeHandlers(client: ApiClient): Pick<StepHandlers, WriteRoute> {
 export function stepHandlers(client: ApiClient): StepHandlers {
   return {
     ...writeHandlers(client),
+    ...pieceHandlers(client),
     async "POST /groups/{group}/job/signal"(exchange, input) {
       const { group, address, id, name, value = null, request_id, signal_id: signalId = null } =
         input;

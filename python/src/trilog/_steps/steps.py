@@ -35,7 +35,7 @@ from .run_version import RunVersion, require_version
 from .task_groups import failing_groups
 from .uncalled_steps import UncalledSteps
 from .workflow_run import WorkflowRun
-from .writes import storable
+from .writes import storable, storable_step
 
 log = logging.getLogger("trilog")
 
@@ -696,7 +696,7 @@ class RunningStep:
             raise Suspended
         self.scope.state, self._has_returned = "returned", True
         action = f"store the value of step {name!r}"
-        stored = storable(steps._attempt, value, action, kind)
+        stored = storable_step(steps._attempt, value, action, kind)
         # A stored value that its type refuses would fail every retry, without a new call.
         convert(kind, stored.get("value"), action)
         fields = {

@@ -7,19 +7,47 @@ from .._attempt import Attempt
 from .._clock import monotonic
 from .._cluster import ClusterRestoredError
 from .._errors import Suspended, TrilogError, awaiting_repair
-from .._json import MAX_STEP_VALUE_BYTES
+from .._json import MAX_LARGE_VALUE_BYTES, MAX_STEP_VALUE_BYTES
 from .._options import Fields
 from .._requests import Operation, Request, is_outage
+from .large_values import store_uploaded
+
+_KNOWS_LARGE_VALUES = {"trilog-knows-large-values": "true"}
+#: A value with no more characters fits every limit of a request.
+_SHORT_CHARACTERS = MAX_STEP_VALUE_BYTES // 4
+#: A request may have 50,000 JSON values, and its messages need some of them.
+_MAX_ITEMS = 30_000
 
 
-def storable(attempt: Attempt, value: object, action: str, kind: Any = None) -> Fields:
-    """A retry would return the same value, so a bad one makes the job dead."""
+def storable(attempt: Attempt, value: object, action: str) -> Fields:
+    """Returns the fields for a cursor or the state of a restart."""
     if value is None:
         return {}
+    return {"value": _checked(attempt, value, action, None, MAX_STEP_VALUE_BYTES)[0]}
+
+
+def storable_step(attempt: Attempt, value: object, action: str, kind: Any) -> Fields:
+    """Returns the fields for a step. They also have `value_json` if `value` cannot be sent."""
+    if value is None:
+        return {}
+    if not attempt.terms.get("stores_large_values"):
+        remark = f". From feature level 9 on, the limit is {MAX_LARGE_VALUE_BYTES:,}"
+        return {"value": _checked(attempt, value, action, kind, MAX_STEP_VALUE_BYTES, remark)[0]}
+    plain, text = _checked(attempt, value, action, kind, MAX_LARGE_VALUE_BYTES)
+    needs_text = len(text) > _SHORT_CHARACTERS and (
+        len(text.encode()) > MAX_STEP_VALUE_BYTES or sum(map(text.count, ",:[{")) > _MAX_ITEMS
+    )
+    return {"value": plain, "value_json": text} if needs_text else {"value": plain}
+
+
+def _checked(
+    attempt: Attempt, value: object, action: str, kind: Any, max_bytes: int, remark: str = ""
+) -> tuple[Any, str]:
+    """A retry would return the same value, so a bad one makes the job dead."""
     try:
-        return {"value": attempt.queue.values.stored(value, kind, action, MAX_STEP_VALUE_BYTES)}
+        return attempt.queue.values.stored_with_text(value, kind, action, max_bytes)
     except TrilogError as error:
-        advice = ". Store it elsewhere, and keep a reference to it"
+        advice = f"{remark}. Store it elsewhere, and keep a reference to it"
         fatal = awaiting_repair(f"{error}{advice if error.code == 'value_too_large' else ''}")
         attempt.end("reject", {"error": str(fatal)}, fatal)
         raise fatal from error
@@ -42,19 +70,39 @@ def write(attempt: Attempt, route: str, name: str | None, fields: Fields) -> Ope
     return response
 
 
-def _send(attempt: Attempt, route: str, fields: Fields) -> Operation[Fields]:
+def _request(attempt: Attempt, route: str, fields: Fields) -> Request:
     """The worker keeps its jobs during an outage, so the request has no timeout."""
+    return Request(
+        "POST",
+        attempt.queue.work_path(route),
+        {"job": attempt.name, **fields},
+        timeout=math.inf,
+        is_obsolete=lambda: attempt.end_reason is not None,
+        cluster=attempt.terms.get("cluster"),
+        headers=_KNOWS_LARGE_VALUES if attempt.terms.get("stores_large_values") else None,
+    )
+
+
+def _send_text(attempt: Attempt, fields: Fields) -> Operation[Fields]:
+    """Stores a step with its value as text, which is uploaded first if it is large."""
+    others = {key: one for key, one in fields.items() if key not in ("value", "value_json")}
+
+    def store(value: Fields) -> Operation[Fields]:
+        return (yield _request(attempt, "step", {**others, **value}))
+
+    text = fields["value_json"].encode()
+    if len(text) > MAX_STEP_VALUE_BYTES and attempt.has_cluster:
+        return store_uploaded(attempt, fields["name"], text, store)
+    return store({"value_json": fields["value_json"]})
+
+
+def _send(attempt: Attempt, route: str, fields: Fields) -> Operation[Fields]:
     try:
-        return (
-            yield Request(
-                "POST",
-                attempt.queue.work_path(route),
-                {"job": attempt.name, **fields},
-                timeout=math.inf,
-                is_obsolete=lambda: attempt.end_reason is not None,
-                cluster=attempt.terms.get("cluster"),
-            )
-        )
+        if "value_json" in fields:
+            response = yield from _send_text(attempt, fields)
+        else:
+            response = yield _request(attempt, route, fields)
+        return {**response, "value": fields["value"]} if "value_omitted" in response else response
     except ClusterRestoredError as error:
         attempt.abort(None, {}, error, monotonic())
         attempt.require_running()
@@ -66,9 +114,9 @@ def _send(attempt: Attempt, route: str, fields: Fields) -> Operation[Fields]:
             attempt.end(None, {}, Suspended())
         elif error.code == "fenced":
             attempt.abort(None, {}, error, monotonic())
-        elif error.code == "value_too_large":
-            # The job has exceeded a limit of its steps, and is dead already.
+        elif error.code in ("value_too_large", "value_lost"):
+            # A job that has exceeded a limit of its steps is dead already.
             attempt.end("reject", {"error": str(error)}, awaiting_repair(str(error)))
-        if is_outage(error) or error.code in ("fenced", "value_too_large"):
+        if is_outage(error) or error.code in ("fenced", "value_too_large", "value_lost"):
             attempt.require_running()
         raise

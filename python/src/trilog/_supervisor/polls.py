@@ -28,8 +28,8 @@ _SHORT_POLL_SECONDS = 1
 _OUTAGE_SECONDS = 3
 _WARNING_INTERVAL_SECONDS = 3600
 _NO_JOBS = {"max": 0, "immediate": 0}
-#: Only a worker that says so gets the jobs that have stored the failure of a step.
-_CAPABILITIES = {"trilog-knows-failures": "true"}
+#: Only a worker that says so gets the jobs that have stored the failure of a step, or large values.
+_CAPABILITIES = {"trilog-knows-failures": "true", "trilog-knows-large-values": "true"}
 
 
 class Polls:

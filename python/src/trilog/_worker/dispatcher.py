@@ -243,6 +243,8 @@ class Dispatcher:
         timeout = attempt.terms["timeout_seconds"]
         if not timeout or not attempt.started_at:
             return
+        if attempt.is_transferring and attempt.end_reason is None:
+            self.restart_timeout(attempt)
         if now < attempt.timed_from + timeout:
             return self._lifetime.alarm.set(attempt.timed_from + timeout)
         time_out(attempt, timeout_message(timeout), now)

@@ -17,6 +17,7 @@ from .._errors import Release, awaiting_repair
 from .._job import AsyncJob, Job
 from .._logs import running_attempt
 from .._middleware import Middleware, enter_async_middleware, enter_middleware
+from .._steps.large_values import load_values
 from .._transport import Transport
 from .._verdicts import SIGNAL_SECONDS
 from .context import ApplicationContext
@@ -97,6 +98,8 @@ class ThreadRunner:
         running_attempt.set(attempt)
         try:
             attempt.start_trace()
+            if "large_values" in attempt.job:
+                self._transport.run(load_values(attempt))
             job, result = Job(self._transport, attempt, input_of(attempt)), None
             with contextlib.ExitStack() as stack:
                 enter_middleware(stack, _middleware_of(attempt), job)
@@ -171,6 +174,8 @@ class TaskRunner:
         try:
             attempt.require_running()
             attempt.start_trace()
+            if "large_values" in attempt.job:
+                await self._transport.run(load_values(attempt))
             job, result = AsyncJob(self._transport, attempt, input_of(attempt)), None
             async with contextlib.AsyncExitStack() as stack:
                 await enter_async_middleware(stack, _middleware_of(attempt), job)

@@ -27,12 +27,14 @@ from ._local_run import LocalRun
 from ._replay import OWN_CURSORS, Replay
 from ._run_records import JobRun, SentMessage, Wait
 
-#: These five values are those of a server.
+#: These seven values are those of a server.
 _DEFAULT_RETRIES = 12
 _CHILD_ERROR_CHARACTERS = 200
 _MAX_STEPS = 1_000
 _MAX_RECORD_BYTES = 512 * 1024
 _MAX_BYTES_WITH_CHILDREN = 416 * 1024
+_MAX_VALUES_BYTES = 64 * 1024 * 1024
+_MAX_UNMOVED_BYTES = 64
 #: A handler that always releases its job would otherwise block the test for ever.
 _MAX_DELIVERIES = 10_000
 
@@ -67,7 +69,10 @@ class Delivery(LocalRun):
             self.wait = fields
             return {}
         name, value, owner = fields["name"], fields.get("value"), self._owner
-        if limit := owner.exceeded_limit(name, value) or owner.lifetime.add_end_messages(fields):
+        if "value_json" in fields:
+            value = json.loads(fields["value_json"])
+        limit = owner.exceeded_limit(name, value, is_step=route == "step")
+        if limit := limit or owner.lifetime.add_end_messages(fields):
             error = TrilogError("value_too_large", f"Cannot store step {name!r}: {limit}")
             self.end("reject", {"error": str(error)}, awaiting_repair(str(error)))
             raise error
@@ -215,14 +220,24 @@ class LocalJob:
     def send(self, messages: list[Fields]) -> None:
         self.run.messages.extend(map(_sent_message_of, messages))
 
-    def exceeded_limit(self, name: str, value: object) -> str | None:
+    def exceeded_limit(self, name: str, value: object, *, is_step: bool) -> str | None:
         """A server also counts some overhead for each step."""
         if name not in self._ended and len(self._ended) >= _MAX_STEPS:
             return f"a job has at most {_MAX_STEPS:,} steps"
-        size = self.lifetime.size + sum({**self._sizes, name: _size_of(value)}.values())
-        if size > _MAX_RECORD_BYTES:
-            return f"the steps of a job have at most {_MAX_RECORD_BYTES:,} bytes"
+        sizes = {**self._sizes, name: _size_of(value)}
+        steps = self._steps_with_values | ({name} if is_step else set())
+        if sum(sizes[step] for step in steps) > _MAX_VALUES_BYTES:
+            return f"the steps of a job have at most {_MAX_VALUES_BYTES:,} bytes"
+        if self.lifetime.size + _size_in_record(sizes, steps) > _MAX_RECORD_BYTES:
+            subject = "the cursors, waits, children and step names of a job"
+            return f"{subject} have at most {_MAX_RECORD_BYTES:,} bytes"
         return None
+
+    @property
+    def _steps_with_values(self) -> set[str]:
+        return {
+            name for name, one in self._ended.items() if one["kind"] == "step" and "value" in one
+        }
 
     def _delivered(self) -> Fields:
         job = self.lifetime.delivered(self._job)
@@ -236,7 +251,7 @@ class LocalJob:
         job = {**self._delivered(), "attempt": self.attempt, "last_attempt": self.attempt > retries}
         keeps_results = has_steps or settings.get("keep_results_seconds") != 0
         terms: Terms = {"retries": retries, "keeps_results": keeps_results, "keeps_logs": True}
-        return Delivery(self, job, terms)
+        return Delivery(self, job, {**terms, "stores_large_values": True})
 
     def _end_wait(self, delivery: Delivery) -> Generator[LocalRun, None, bool]:
         """Stores the answer of a wait, or returns False if it has none."""
@@ -272,7 +287,7 @@ class LocalJob:
     def _store_outcomes(self, name: str, outcomes: list[Fields]) -> None:
         """Like a server, it omits the results and errors for which the job has no room."""
         self._sizes[name] = 0
-        room = _MAX_BYTES_WITH_CHILDREN - sum(self._sizes.values())
+        room = _MAX_BYTES_WITH_CHILDREN - _size_in_record(self._sizes, self._steps_with_values)
         for outcome in outcomes:
             value = outcome.get("result", outcome.get("error"))
             size = 0 if value is None else _size_of(value)
@@ -308,6 +323,13 @@ class LocalJob:
 
 def _held_error(message: str) -> TrilogError:
     return TrilogError("invalid_argument", f"{message}. A worker would hold this job")
+
+
+def _size_in_record(sizes: Mapping[str, int], steps: set[str]) -> int:
+    """A server moves the values of steps to the disk once they have filled the record."""
+    if (size := sum(sizes.values())) <= _MAX_RECORD_BYTES:
+        return size
+    return size - sum(max(0, sizes[step] - _MAX_UNMOVED_BYTES) for step in steps)
 
 
 def _size_of(value: object) -> int:

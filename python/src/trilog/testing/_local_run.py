@@ -19,6 +19,8 @@ from .._worker.wrappers import Handler, awaitable_handler
 
 
 class LocalRun(Attempt):
+    has_cluster = False
+
     def __init__(
         self, reporter: Reporter, queue: Definition, handler: Handler, job: Fields, terms: Terms
     ) -> None:

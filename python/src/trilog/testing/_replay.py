@@ -24,7 +24,12 @@ from ._local_run import LocalRun
 
 OWN_CURSORS = (input_defaults.CURSOR, deferred_failures.CURSOR)
 
-_TERMS: Terms = {"retries": math.inf, "keeps_results": True, "keeps_logs": True}
+_TERMS: Terms = {
+    "retries": math.inf,
+    "keeps_results": True,
+    "keeps_logs": True,
+    "stores_large_values": True,
+}
 
 
 class Verdict(NamedTuple):

@@ -7,7 +7,7 @@ from typing import Any
 from typing_extensions import Unpack
 
 from .._errors import PermanentError, StepError, invalid
-from .._json import MAX_STEP_VALUE_BYTES, as_json
+from .._json import MAX_LARGE_VALUE_BYTES, MAX_STEP_VALUE_BYTES, as_json
 from .._options import Fields, fields_of
 from .._queue import BaseQueue
 from .._records import Input, NewJob, Output, Signal
@@ -86,12 +86,9 @@ def _job_of(queue: BaseQueue[Any, Any], data: object, options: RunOptions) -> Lo
     job = LocalJob(surroundings, queue._definition, queue._definition.handler, message)
     job.lifetime.version = version
     for kind, values in stored.items():
+        limit = MAX_LARGE_VALUE_BYTES if kind == "step" else MAX_STEP_VALUE_BYTES
         for name, value in values.items():
-            job.store(
-                name,
-                kind,
-                as_json(value, f"store the value of {kind} {name!r}", MAX_STEP_VALUE_BYTES),
-            )
+            job.store(name, kind, as_json(value, f"store the value of {kind} {name!r}", limit))
     for name, error in failures.items():
         if isinstance(error, StepError):
             is_unclear = error.may_have_succeeded

@@ -1,11 +1,14 @@
 """Reads the unfinished jobs of a workflow in the form of deliveries. It creates nothing."""
 
+from collections.abc import Callable
+
 from .._compat import level_8_refusal
 from .._definition import Definition
 from .._errors import TrilogError
 from .._json import dumps
 from .._options import Fields
-from .._requests import Operation, Request
+from .._requests import RESPONSE_TIMEOUT, Operation, Piece, Request
+from .._steps.large_values import MAX_PIECE_SECONDS, read_values
 from .._steps.names import restart_key
 
 
@@ -21,7 +24,37 @@ def read_page(queue: Definition, after: str | None) -> Operation[Fields]:
 
 
 def read_timeline(queue: Definition, address: str) -> Operation[Fields]:
-    return (yield Request("GET", queue.group_path("job", "timeline"), {"address": address}))
+    """Returns the timeline together with the large values that it omits."""
+    job, download = {"address": address}, queue.group_path("job", "download")
+
+    def transfer(fields_of: Callable[[int], Fields], remaining_bytes: int) -> Operation[Fields]:
+        def request_of(size: int) -> Request:
+            return Request("POST", download, {**job, **fields_of(size)})
+
+        piece = Piece(request_of, remaining_bytes, MAX_PIECE_SECONDS, RESPONSE_TIMEOUT)
+        while not (response := (yield piece)):
+            pass
+        return response
+
+    failed: list[Fields] | None = None
+    while True:
+        timeline = yield Request("GET", queue.group_path("job", "timeline"), job)
+        omitted = [entry for entry in timeline["steps"] if "omitted_bytes" in entry]
+        listed = [
+            {"name": entry["name"], "id": entry["value_id"], "bytes": entry["omitted_bytes"]}
+            for entry in omitted
+        ]
+        try:
+            values = yield from read_values(listed, transfer)
+        except TrilogError as error:
+            # The job may have ended or restarted during the read.
+            if error.code != "no_such_job" or listed == failed:
+                raise
+            failed = listed
+        else:
+            for entry in omitted:
+                entry["value"] = values[entry["name"]]
+            return timeline
 
 
 def starting_version(timeline: Fields, own: int) -> int:

@@ -38,6 +38,7 @@ const INSPECT = "inspect orders";
 const CONSUME = "consume orders";
 const PRODUCE = "produce orders";
 const broker = "s1";
+const firstPiece = { large_values: [{ name: "page", id: "v", bytes: 1 }], from: 0, max_bytes: 1 };
 const job = { job: "w.1.0.1" };
 
 /** The name in the table for all files of the dashboard. */
@@ -156,6 +157,7 @@ const jobRows: readonly Row[] = [
     })
   ),
   groupRow("GET /groups/{group}/job/timeline", { id: "welcome" }),
+  groupRow("POST /groups/{group}/job/download", { id: "welcome", ...firstPiece }),
   row(PRODUCE, "POST /groups/{group}/job/signal", async (user) => {
     return { group: await objects.workGroup(user), id: "welcome", name: "go" };
   }, { note: "the topic of the job; also `consume` for the signal `trilog-wake`" }),
@@ -169,6 +171,13 @@ const jobRows: readonly Row[] = [
   stepRow("step", {}, "`produce` for the topics of its messages"),
   row(CONSUME, "POST /topics/{topic}/groups/{group}/values", async (user) => (
     { group: await objects.workGroup(user), ...job }
+  )),
+  row(CONSUME, "POST /topics/{topic}/groups/{group}/upload", async (user) => {
+    const piece = { name: "page", upload: { id: "v", bytes: 1 }, from: 0, text: "1" };
+    return { group: await objects.workGroup(user), ...job, ...piece };
+  }),
+  row(CONSUME, "POST /topics/{topic}/groups/{group}/download", async (user) => (
+    { group: await objects.workGroup(user), ...job, ...firstPiece }
   )),
   stepRow("save", {}),
   row(CONSUME, "POST /topics/{topic}/groups/{group}/version", async (user) => {
