@@ -256,11 +256,15 @@ export class TopicService {
     if (leadership.level < since) throw levelTooLowError(act, since, leadership.level);
     await this.createCoordinatorTopic(call);
     const name = protocol.COORDINATOR_TOPIC;
-    const isMissing = () => machine.state.topics.get(name)!.partitions.length < partitions;
+    // A follower gets the result of a command before it has applied it, so it may lack the topic.
+    const isMissing = () => (machine.state.topics.get(name)?.partitions.length ?? 0) < partitions;
     if (!isMissing()) return {};
-    await leadership.run(alterTopic, { name, partitions, retentionBytes: null, retentionMs: null })
+    const change = { name, partitions, retentionBytes: null, retentionMs: null };
+    await leadership.run(alterTopic, change).catch(async (thrown) => {
       // A request for the other feature may have added more partitions meanwhile.
-      .catch((thrown) => isMissing() ? Promise.reject(thrown) : null);
+      await leadership.barrier(call);
+      if (isMissing()) throw thrown;
+    });
     return {};
   }
 }

@@ -430,6 +430,13 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     put: "return undefined;",
     breaks: "A coordinator executes the copy of a change that has since been reversed.",
   },
+  {
+    name: "follower-extends-unapplied-internal-topic",
+    file: "lib/manager/topic_service.ts",
+    find: "(machine.state.topics.get(name)?.partitions.length ?? 0)",
+    put: "machine.state.topics.get(name).partitions.length",
+    breaks: "The first use of keys or large values fails on a manager that does not lead.",
+  },
 ];
 
 export const foundByMixMutants: readonly Mutant[] = FAULTS.map((fault) => (
