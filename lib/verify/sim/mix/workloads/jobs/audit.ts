@@ -4,6 +4,7 @@
  */
 
 import { textOf } from "../../../../../base/encoding/bytes.ts";
+import { JOB_RESULTS_LEVEL } from "../../../../../base/levels.ts";
 import { limits } from "../../../../../base/limits.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import { Attempts } from "./attempts.ts";
@@ -28,8 +29,10 @@ export async function auditJobs(ledger: JobLedger, views: JobViews): Promise<voi
   const fromMs = world.nowMs;
   await world.untilDone(() => views.list(world.operator, "library", 1_000));
   const dead = views.sightings.filter((one) => one.fromMs >= fromMs).map(({ job }) => job);
+  // Below that level, the servers rightly refuse to tell the status of a job.
+  const jobs = world.level >= JOB_RESULTS_LEVEL ? ledger.jobs : [];
   await Promise.all(
-    ledger.jobs.map((job) =>
+    jobs.map((job) =>
       finalRead(
         world,
         () => views.lookUp(world.operator, job, "library", 0),
