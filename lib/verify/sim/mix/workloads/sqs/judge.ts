@@ -262,9 +262,22 @@ export class SqsJudge {
     untilMs: number,
   ): number {
     const { world: { history }, settings: { queue } } = this;
-    const unknown = history.possibleCalls(["receive"], queue, message?.call.startMs, untilMs)
-      .filter(({ outcome }) => outcome === "unknown");
-    return unknown.length + deliveries.filter(({ receive }) => receive.startMs <= untilMs).length;
+    const sentMs = message?.call.startMs ?? 0;
+    const calls = history.possibleCalls(["receive"], queue, sentMs, untilMs);
+    return calls.filter(({ outcome }) => outcome === "unknown").length +
+      calls.filter((call) => this.mayHaveLostResponse(call, sentMs)).length +
+      deliveries.filter(({ receive }) => receive.startMs <= untilMs).length;
+  }
+
+  /**
+   * A server repeats a receive whose response from the coordinator is lost. That finds the same
+   * delivery, unless the fault has lasted until the message was visible again.
+   */
+  private mayHaveLostResponse({ startMs, endMs, outcome, details }: Call, sentMs: number): boolean {
+    const fromMs = Math.max(startMs, sentMs);
+    const latestMs = endMs - Number(details?.visibilityMs) + TOLERANCE_MS;
+    return outcome === "done" && fromMs <= latestMs &&
+      this.world.history.faultsBetween(fromMs, latestMs).length > 0;
   }
 
   /** A revocation can refuse a waiting receive after the coordinator has given it a message. */

@@ -137,7 +137,8 @@ export class Queues {
     const { max, waitSeconds, visibilitySeconds, patienceMs } = receive;
     const { world, records, settings: { isFifo } } = this;
     const timeoutMs = 1_000 * waitSeconds + patienceMs;
-    const options = { ...optionsOf("receive", queue, "consume"), timeoutMs };
+    const visibilityMs = 1_000 * visibilitySeconds;
+    const options = { ...optionsOf("receive", queue, "consume", { visibilityMs }), timeoutMs };
     const call = await callSqs(session, "ReceiveMessage", options, () => ({
       QueueUrl: urlOf(queue),
       MaxNumberOfMessages: max,
@@ -152,7 +153,7 @@ export class Queues {
       message: world.messages.identify(received.Body),
       handle: received.ReceiptHandle,
       receiveCount: Number(received.Attributes!.ApproximateReceiveCount),
-      visibilityMs: 1_000 * visibilitySeconds,
+      visibilityMs,
       receive: call,
       position,
       deletions: [],
