@@ -146,7 +146,7 @@ export function ageOf(timestampMs: number, nowMs: number, wallMs: number): numbe
 }
 
 /** The minimum total size at which segments without any message are deleted. */
-const MIN_TRIM_BYTES = 64 * 1024;
+export const MIN_TRIM_BYTES = 64 * 1024;
 
 /**
  * Returns whether the segments to delete justify a `trim` command. The command is itself a log

@@ -50,8 +50,12 @@ export function withBudgets(
   // The judges expect these tables to fill up only if the plan has lowered their own limits.
   const { jobRecordsBytes, tableSpans } = cluster.limits ?? {};
   const shares: ShareName[] = [...HARMLESS_SHARES];
-  if (jobRecordsBytes !== undefined) shares.push("job_records");
-  if (tableSpans !== undefined && !workloads.includes("schedules")) shares.push("job_states");
+  // The agents that wait for the audit would rightly keep all other jobs from starting.
+  const hasAgents = workloads.includes("agents");
+  if (jobRecordsBytes !== undefined && !hasAgents) shares.push("job_records");
+  if (tableSpans !== undefined && !hasAgents && !workloads.includes("schedules")) {
+    shares.push("job_states");
+  }
   return { ...cluster, memory: { budgets, shares } };
 }
 

@@ -16,6 +16,7 @@ import { ACCOUNT_COMMANDS } from "./operator/accounts.ts";
 import { SERVER_COMMANDS } from "./operator/servers.ts";
 import { TOPIC_COMMANDS } from "./operator/topics.ts";
 import type { AnyAction, AnyWorkload } from "./workload.ts";
+import { agents } from "./workloads/agents/mod.ts";
 import { carts } from "./workloads/carts/mod.ts";
 import { events } from "./workloads/events/mod.ts";
 import { growth } from "./workloads/growth.ts";
@@ -45,10 +46,11 @@ import { workflows } from "./workloads/workflows/mod.ts";
 
 /**
  * They plan in this order. A workload that can use the topics of others therefore comes after them,
- * and one that can change the feature level comes first.
+ * and one that can change the feature level or lower a limit comes first.
  */
 export const WORKLOADS: readonly AnyWorkload[] = [
   versions,
+  agents,
   store,
   locks,
   sqs,

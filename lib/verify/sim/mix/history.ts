@@ -7,7 +7,7 @@
 import { limits } from "../../../base/limits.ts";
 import type { TrilogError } from "../../../base/errors.ts";
 import { coordinatorPartitionOf } from "../../../client/connection/coordinators.ts";
-import { COORDINATOR_TOPIC } from "../../../protocol/mod.ts";
+import { COORDINATOR_TOPIC, valuePartitionOf } from "../../../protocol/mod.ts";
 import type { LostRange } from "../../../protocol/topics/epoch_offsets.ts";
 import type { Permission } from "../../../protocol/users.ts";
 import type { ExcuseName } from "./excuses.ts";
@@ -89,6 +89,8 @@ export class History {
   readonly calls: Call[] = [];
   readonly periods: Period[] = [];
   readonly losses: Loss[] = [];
+  /** The losses of value partitions are kept apart, because they excuse nothing but lost values. */
+  readonly valueLosses: Loss[] = [];
   /** The calls from this time on were made at a feature level at which late copies change nothing. */
   protectedFromMs = Infinity;
 
@@ -153,6 +155,18 @@ export class History {
   excuseForState(names: readonly string[], sinceMs = 0): ExcuseName | null {
     return this.lossSince(sinceMs, (loss) => names.some((name) => hits(loss, name)))?.excuse ??
       null;
+  }
+
+  /**
+   * Returns the reason why a job of a group may refer to a large value that is gone. A coordinator that
+   * has gone back has the references of jobs that had ended. A restore loses no value.
+   */
+  excuseForLostValues(group: string): ExcuseName | null {
+    const own = coordinatorPartitionOf(group);
+    return [...this.losses, ...this.valueLosses].find(({ topic, partition, cause }) =>
+      topic === COORDINATOR_TOPIC && cause.outcome !== "refused" &&
+      (partition === own || partition === valuePartitionOf(own))
+    )?.excuse ?? null;
   }
 
   /**

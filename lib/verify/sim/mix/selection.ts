@@ -34,6 +34,7 @@ const OTHER_FAULTS = ["crash", "restart", "pause", "starve", "partition", "slow_
 const WAITS_PROBABILITY = 0.04;
 const VERSIONS_PROBABILITY = 0.08;
 const CARTS_PROBABILITY = 0.08;
+const AGENTS_PROBABILITY = 0.08;
 const MIB = 1024 * 1024;
 
 /** The timeouts and limits of real servers, with segments that rarely fill up. */
@@ -66,7 +67,9 @@ export function narrowed(seed: number, given: Selection): Selection {
   const hasVersions = new Prng(seed ^ 0x7e6710).chance(VERSIONS_PROBABILITY);
   if (hasVersions) return { ...selection, addedWorkload: "versions" };
   const hasCarts = new Prng(seed ^ 0xca277).chance(CARTS_PROBABILITY);
-  return hasCarts ? { ...selection, addedWorkload: "carts" } : selection;
+  if (hasCarts) return { ...selection, addedWorkload: "carts" };
+  const hasAgents = new Prng(seed ^ 0xa6e275).chance(AGENTS_PROBABILITY);
+  return hasAgents ? { ...selection, addedWorkload: "agents" } : selection;
 }
 
 /** Narrows a few seeds of the mix to `waits`, and all of them if `silence` is the only fault. */

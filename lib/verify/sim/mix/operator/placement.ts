@@ -9,6 +9,7 @@ import type { Partition } from "../../../../manager/metadata/state.ts";
 import {
   COORDINATOR_TOPIC,
   drainBrokerMethod,
+  isValuePartition,
   movePartitionMethod,
   rebalanceMethod,
   setLeaderRackMethod,
@@ -27,6 +28,8 @@ import { command, insist, REQUEST_TIMEOUT_MS } from "./commands.ts";
 export interface PartitionChoice {
   readonly topic: string;
   readonly number: number;
+  /** Whether it is one of the value partitions, which are numbered apart from the other internal ones. */
+  readonly holdsValues?: boolean;
 }
 
 export interface ChosenPartition {
@@ -39,7 +42,10 @@ export interface ChosenPartition {
   readonly version: number;
 }
 
-export function drawPartition(random: Prng, { topics }: Setting): PartitionChoice {
+export function drawPartition(random: Prng, { topics, workloads }: Setting): PartitionChoice {
+  if (workloads.some(({ name }) => name === "agents") && random.chance(0.4)) {
+    return { topic: COORDINATOR_TOPIC, number: 0, holdsValues: true };
+  }
   // Some of the other topics stay empty in most runs.
   const weightOf = ({ isStream, untilDone }: TopicPlan) => isStream || untilDone ? 4 : 1;
   const isInternal = topics.length === 0 || random.chance(0.35);
@@ -48,20 +54,21 @@ export function drawPartition(random: Prng, { topics }: Setting): PartitionChoic
     : { topic: weightedPick(random, topics, weightOf).name, number: random.below(12) };
 }
 
-export function partitionText({ topic }: PartitionChoice): string {
+export function partitionText({ topic, holdsValues }: PartitionChoice): string {
+  if (holdsValues) return "the busiest value partition";
   return topic === COORDINATOR_TOPIC ? "a busy internal partition" : `a partition of ${topic}`;
 }
 
 export function choosePartition(
   { deployment }: MixWorld,
-  { topic, number }: PartitionChoice,
+  { topic, number, holdsValues = false }: PartitionChoice,
 ): ChosenPartition | null {
   const { metadata } = deployment;
   if (metadata === null) return null;
   const { version } = metadata;
   const all = (metadata.topics.get(topic)?.partitions ?? []).map((record, partition) => (
     { topic, partition, record, group: raftGroupName(record), version }
-  ));
+  )).filter((one) => isValuePartition(one) === holdsValues);
   const lengthOf = ({ group }: ChosenPartition) =>
     deployment.leader(group)?.replica.appliedIndex ?? 0;
   if (topic === COORDINATOR_TOPIC) all.sort((left, right) => lengthOf(right) - lengthOf(left));

@@ -11,7 +11,7 @@ import {
 } from "../../../../cli/cluster/partition_recovery.ts";
 import { managerCaller } from "../../../../cli/shared/managers_client.ts";
 import { raftGroupName } from "../../../../broker/replicas/replica_manifest.ts";
-import { COORDINATOR_TOPIC } from "../../../../protocol/mod.ts";
+import { COORDINATOR_TOPIC, isValuePartition } from "../../../../protocol/mod.ts";
 import type { Loss } from "../history.ts";
 import type { MixWorld } from "../world.ts";
 import { identifiedCall, REQUEST_TIMEOUT_MS, RETRY_DELAY_MS } from "./commands.ts";
@@ -40,7 +40,7 @@ export async function recoverPartition(world: MixWorld, recovery: Recovery): Pro
   const { deployment, history } = world;
   const cause = { startMs: world.nowMs, effectUntilMs: Infinity, outcome: "unknown" as const };
   const loss: OpenLoss = { excuse, topic, partition, fromMs, cause };
-  history.losses.push(loss);
+  (isValuePartition(recovery.stopped) ? history.valueLosses : history.losses).push(loss);
   const label = `${topic}/${partition}`;
   const end = (outcome: "done" | "refused", text: string) => {
     loss.cause = { ...cause, effectUntilMs: world.nowMs, outcome };

@@ -4,7 +4,8 @@
  * or a handler has a nonce, which shows which run has taken effect.
  */
 
-import { RESCANNED_CHILDREN_LEVEL } from "../../../../../base/levels.ts";
+import { LARGE_VALUES_LEVEL, RESCANNED_CHILDREN_LEVEL } from "../../../../../base/levels.ts";
+import { MAX_UNMOVED_VALUE_BYTES } from "../../../../../protocol/jobs/large_values.ts";
 import { WAKE_SIGNAL } from "../../../../../protocol/jobs/job_steps.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import { type Call, hits, type Loss } from "../../history.ts";
@@ -185,16 +186,17 @@ export class StepLedger {
 
   /**
    * Returns whether the parts up to `at`, and `extraSteps`, may be beyond the limits of a record. The
-   * wake signal takes a step, but only in an earlier wait may that be the cause.
+   * wake signal takes a step, but only in an earlier wait may that be the cause. The value of a step
+   * takes at most `maxValueBytes` in the record.
    */
-  mayExceedLimit(job: JobLife, at: number, extraSteps = 0): boolean {
+  mayExceedLimit(job: JobLife, at: number, extraSteps = 0, maxValueBytes = Infinity): boolean {
     const { stepsPerJob, stepBytesPerJob } = this.settings.limits;
     const parts = job.plan.parts.slice(0, at + 1);
     const earlierWaits = parts.slice(0, at).filter((part) => timeoutOf(part) !== null);
     const wakes = Math.min(earlierWaits.length, this.signalsTo(job, [WAKE_SIGNAL]).length);
     const signalBytes = this.signalsTo(job).map(({ details }) => details!.bytes as number);
     return stepCountOf(parts) + wakes + extraSteps > stepsPerJob ||
-      maxRecordBytesOf(parts, signalBytes) > stepBytesPerJob;
+      maxRecordBytesOf(parts, signalBytes, maxValueBytes) > stepBytesPerJob;
   }
 
   recordAddress(name: string, address: string): JobLife {
@@ -296,11 +298,17 @@ export class StepLedger {
       const isWanted = state === "cancelled" && this.mayBeCancelled(job);
       return this.require(job, isWanted, "Only a cancellation ends a job early", evidence);
     }
-    if (job.hasFailedFinally || this.mayExceedLimit(job, job.at)) return;
+    const { history, judge, plan: { cluster } } = this.world;
+    const hasDisk = firstLevelOf(cluster) >= LARGE_VALUES_LEVEL;
+    const maxValueBytes = hasDisk ? MAX_UNMOVED_VALUE_BYTES : Infinity;
+    if (job.hasFailedFinally || this.mayExceedLimit(job, job.at, 0, maxValueBytes)) return;
+    const mayHaveLostValue = this.mayExceedLimit(job, job.at) &&
+      /have lost it|^$/.test(error ?? "");
+    if (mayHaveLostValue && judge.accepts(history.excuseForLostValues(job.plan.queue))) return;
     const promise = "A job dies only if its handler fails or exceeds a limit";
     const isLimit = /has at most|have at most/.test(error ?? "");
     if (isLimit || !this.mayHaveLostAttempt(job)) this.require(job, false, promise, evidence);
-    else this.world.judge.excuse("unreported_attempt");
+    else judge.excuse("unreported_attempt");
   }
 
   /** Returns the time from which a wait may time out, which is infinite before it has been called. */

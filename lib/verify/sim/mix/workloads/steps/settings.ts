@@ -74,7 +74,8 @@ export function drawSettings(random: Prng, draft: Draft): Settings {
 }
 
 function drawQueues(random: Prng, draft: Draft): Settings {
-  draft.cluster = withLowerLimits(random, draft.cluster);
+  // The workload `agents` has lowered these limits as far as its own jobs allow.
+  if (!draft.workloads.includes("agents")) draft.cluster = withLowerLimits(random, draft.cluster);
   const { jobRecordsBytes, stepsPerJob, stepBytesPerJob, messagesPerStep } = {
     ...DEFAULT_LIMITS,
     ...draft.cluster.limits,

@@ -225,7 +225,7 @@ export class WorkflowWorker {
     const evidence = () => `failed with "${error.message}"`;
     if (code === "fenced") operations.add("fenced");
     if (code === "fenced" || retryable) return;
-    if (isPermanent && /has at most|have at most/.test(error.message)) {
+    if (code === "value_lost" || (isPermanent && /has at most|have at most/.test(error.message))) {
       return ledger.recordFailure(life, "dead", error.message);
     }
     life.hasFailedFinally ||= isPermanent || job.isLastAttempt;

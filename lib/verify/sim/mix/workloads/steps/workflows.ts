@@ -104,13 +104,17 @@ export function stepCountOf(parts: readonly Part[]): number {
 }
 
 /** Returns an upper bound for the size of a record with these parts and signals. */
-export function maxRecordBytesOf(parts: readonly Part[], signalBytes: readonly number[]): number {
+export function maxRecordBytesOf(
+  parts: readonly Part[],
+  signalBytes: readonly number[],
+  maxValueBytes = Infinity,
+): number {
   const sizes = [
     ...signalBytes.map((bytes) => BYTES.signal + bytes),
     ...parts.flatMap((part) =>
       part.kind === "children"
         ? part.children.map(({ resultBytes }) => BYTES.child + resultBytes)
-        : [part.kind === "steps" ? part.count * part.bytes : 0]
+        : [part.kind === "steps" ? part.count * Math.min(part.bytes, maxValueBytes) : 0]
     ),
   ];
   return sizes.reduce((sum, bytes) => sum + bytes, BYTES.record + stepCountOf(parts) * BYTES.step);

@@ -164,7 +164,7 @@ export class RawClients {
   }
 }
 
-const EMPTY_REQUEST = {
+export const EMPTY_REQUEST = {
   group: SHARED_GROUP,
   client: "raw",
   partitionRefs: null,
