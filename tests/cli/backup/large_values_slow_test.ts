@@ -202,6 +202,16 @@ Deno.test("--only restores the values of its queue, and sends no others", async 
   await assertContinues(restored, "a", "others");
 });
 
+Deno.test("a restore skips the values of a job that it has restored as finished", async () => {
+  const { world } = await worldWithAgent(ONE_SERVER, [MIB]);
+  const parts = readBackup(await world.backUp())
+    .map((part) => part.kind === "work_lane" ? { ...part, first: 1, jobs: [] } : part).toArray();
+  const restored = await emptyWorld();
+  const { program, pieces } = restorer(restored);
+  await restored.restore(writtenFile(parts), {}, program);
+  assertEquals([pieces.length, valueLeaderOf(restored, "agents")], [1, undefined]);
+});
+
 Deno.test("older formats and commands are refused only while a job has a large value", async () => {
   const { world, agents } = await worldWithAgent(ONE_SERVER, [MIB]);
   await world.settle(agents.park("b", [10]));
