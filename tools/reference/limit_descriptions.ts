@@ -520,6 +520,11 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
       "The request is refused with `overloaded` and status 503. Send it again.",
     ],
     [
+      `Bodies that take more than ${time(limits.httpArrivalMs)} to arrive, together`,
+      size(limits.httpBodiesBytes / 2),
+      "The request is refused with `overloaded` and status 503. Send it again.",
+    ],
+    [
       `Time for which a body of more than ${size(LARGE_BYTES)} waits for other large bodies`,
       time(limits.httpUploadWaitMs),
       "The request is refused with `overloaded` and status 503. Send it again.",

@@ -120,6 +120,19 @@ Deno.test("a body that only trickles is refused", async () => {
   assertEquals(await statusOf(socket), "408");
 });
 
+Deno.test("slow bodies leave half of the memory to other requests", async () => {
+  await using http = serve();
+  using first = await http.begin(20 * MIB);
+  using second = await http.begin(20 * MIB);
+  for (const socket of [first, second]) await sendBody(socket, 40_000);
+  await until(() => http.server["bodiesBytes"] >= 80_000, "the server has read both parts");
+  await http.clock.run(11_000);
+  assertEquals(await statusOf(second), "503");
+  await sendBody(first, 20 * MIB - 40_000);
+  assertEquals(await statusOf(first), "200");
+  assertEquals(http.server["slowBodiesBytes"], 0);
+});
+
 Deno.test("a long response is not cut while its client keeps reading", async () => {
   await using http = serve(() => success({ text: "x".repeat(24 * MIB) }));
   using socket = await http.begin(0);

@@ -37,6 +37,8 @@ export interface BodyLimits {
   readonly arrivalMs: number;
   /** Reserves memory, and returns whether the limit allows it. A refusal frees all of the body's. */
   readonly reserve: (bytes: number) => boolean;
+  /** Returns whether a body that is moving may take longer than `arrivalMs`. It is asked once. */
+  readonly admitSlow: () => boolean;
 }
 
 /**
@@ -45,7 +47,7 @@ export interface BodyLimits {
  */
 export function bodyOf(
   request: IncomingMessage,
-  { clock, maxBytes, arrivalMs, reserve }: BodyLimits,
+  { clock, maxBytes, arrivalMs, reserve, admitSlow }: BodyLimits,
 ): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
   let size = 0;
@@ -54,6 +56,9 @@ export function bodyOf(
     let checkedSize = 0;
     const check = () => {
       if (size - checkedSize < MIN_PROGRESS_BYTES) return stop(new LateBodyError());
+      if (checkedSize === 0 && !admitSlow()) {
+        return fail("the server has too little memory for more slow requests", "overloaded");
+      }
       checkedSize = size;
       timer = afterAbout(clock, arrivalMs, check);
     };

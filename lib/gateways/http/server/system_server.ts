@@ -121,6 +121,8 @@ interface AdoptedConnection {
 export class HttpServer {
   /** The total size of the request bodies that are being received or processed. */
   private bodiesBytes = 0;
+  /** The total final size of those that have taken longer than `arrivalMs`. */
+  private slowBodiesBytes = 0;
   private readonly connections: Connections<Closable>;
   private readonly adoptedConnections = new Map<Duplex & Closable, AdoptedConnection>();
   /** The maximum number of concurrent TLS handshakes, or 0 without TLS. */
@@ -352,24 +354,17 @@ export class HttpServer {
       resolve();
     };
     response.on("close", end);
-    let reservedBytes = 0;
-    const reserve = (bytes: number) => {
-      reservedBytes += bytes;
-      this.bodiesBytes += bytes;
-      if (this.bodiesBytes <= this.maxBodiesBytes) return true;
-      // Bodies arrive interleaved, so all would fail if a refused one kept its memory until its end.
-      this.bodiesBytes -= reservedBytes;
-      reservedBytes = 0;
-      return false;
-    };
+    const { reserve, free } = this.bodyMemory();
     const rules = this.options.bodyRules?.(head) ??
       (mayHaveLargeBody(head) ? LARGE_BODY_RULES : DEFAULT_BODY_RULES);
     const declaredBytes = Number(request.headers["content-length"] ?? 0);
     const { clock, arrivalMs = limits.httpArrivalMs } = this.options;
-    const readBody = () => bodyOf(request, { clock, maxBytes: rules.maxBytes, arrivalMs, reserve });
+    const { maxBytes } = rules;
+    const admitSlow = () => this.admitSlowBody(declaredBytes || maxBytes, body);
+    const readBody = () => bodyOf(request, { clock, maxBytes, arrivalMs, reserve, admitSlow });
     const mayWait = declaredBytes > UNTHROTTLED_BYTES || "transfer-encoding" in request.headers;
     const releases: Release[] | null = mayWait && declaredBytes <= rules.maxBytes ? [] : null;
-    const body = releases === null
+    const body: Promise<Uint8Array> = releases === null
       ? readBody()
       : this.readInTurn(declaredBytes, readBody, releases, disconnected.signal);
     awaitedLater(body);
@@ -406,12 +401,36 @@ export class HttpServer {
     // A queued response gets no `close` event when its connection closes, so `end` is also passed
     // as the callback for a disconnect.
     await this.connections.respondInOrder(request.socket, answer, end);
-    this.bodiesBytes -= reservedBytes;
+    free();
     if (releases !== null) {
       void body.catch(ignoreBecause("the response has reported it")).then(() =>
         releases.forEach((end) => end())
       );
     }
+  }
+
+  /** Returns the functions that count the memory of one body. */
+  private bodyMemory(): { reserve(bytes: number): boolean; free(): void } {
+    let reservedBytes = 0;
+    const reserve = (bytes: number) => {
+      reservedBytes += bytes;
+      this.bodiesBytes += bytes;
+      if (this.bodiesBytes <= this.maxBodiesBytes) return true;
+      // Bodies arrive interleaved, so all would fail if a refused one kept its memory until its end.
+      this.bodiesBytes -= reservedBytes;
+      reservedBytes = 0;
+      return false;
+    };
+    return { reserve, free: () => void (this.bodiesBytes -= reservedBytes) };
+  }
+
+  /** Slow bodies keep their memory for minutes, so they must leave half of it to the others. */
+  private admitSlowBody(bytes: number, arrival: Promise<unknown>): boolean {
+    if (this.slowBodiesBytes + bytes > this.maxBodiesBytes / 2) return false;
+    this.slowBodiesBytes += bytes;
+    const release = () => void (this.slowBodiesBytes -= bytes);
+    arrival.then(release, release);
+    return true;
   }
 
   /**
