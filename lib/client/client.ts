@@ -25,7 +25,7 @@ import {
 } from "./connection/cluster_link.ts";
 import { ATTEMPT_TIMEOUT_MS } from "./connection/attempt_times.ts";
 import { createConnections } from "./connection/connections.ts";
-import type { Deadline } from "./connection/deadline.ts";
+import { type Deadline, endingWithin } from "./connection/deadline.ts";
 import { askLeader, noteFailure, retriedRequest } from "./connection/leader_requests.ts";
 import { LeaderWatch } from "./connection/leader_watch.ts";
 import { Managers } from "./connection/managers.ts";
@@ -296,10 +296,13 @@ export class Client {
   ): Promise<Client> {
     const client = new Client(withEnvironment(options));
     try {
+      const limitMs = deadlineMs ?? client.timeoutMs;
       deadlineMs ??= Math.min(REQUEST_TIMEOUT_MS, client.timeoutMs ?? Infinity);
       const { metadata } = client.link;
-      if (client.isApplication) await metadata.discover(deadlineMs);
-      else await metadata.fetchBestAvailable(deadlineMs);
+      const fetching = client.isApplication
+        ? metadata.discover(deadlineMs)
+        : metadata.fetchBestAvailable(deadlineMs);
+      await endingWithin<unknown>(client.clock, limitMs, fetching);
       return client;
     } catch (error) {
       client.close();

@@ -96,3 +96,20 @@ Deno.test("every timeout that the user sets ends a request whose bytes are movin
     await cluster.run(15_000);
   }
 });
+
+Deno.test("a wait for a result ends in time behind a long request", async () => {
+  const { cluster, client, slowDown } = await start();
+  const queue = client.queue<string>("reports");
+  const job = await cluster.settle(queue.add("first"));
+  slowDown(HALF_MBIT);
+  // Any broker may be the coordinator, so each gets a long request.
+  await cluster.settle(client.createTopic("wide", { partitions: 6 }));
+  const producer = client.producer();
+  for (let partition = 0; partition < 6; partition += 1) {
+    void producer.send("wide", { value: MEGABYTE, partition }).catch(() => {});
+  }
+  await cluster.run(2_000);
+  const waiting = job.result({ timeoutMs: 1_000 });
+  const error = await assertRejects(() => cluster.settle(waiting, 2_500), TrilogError);
+  assertEquals(error.code, "deadline_exceeded");
+});

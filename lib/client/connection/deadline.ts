@@ -2,7 +2,7 @@
 
 import type { Clock, Timer } from "../../base/time/clock.ts";
 import { isCausedByClosedClient, TrilogError } from "../../base/errors.ts";
-import { retriesExhaustedError } from "../../base/async/retry.ts";
+import { MAX_OVERDUE_MS, retriesExhaustedError, withTimeout } from "../../base/async/retry.ts";
 import { sentence, type Text } from "../../base/text/sentence.ts";
 import type { Managers } from "./managers.ts";
 
@@ -95,6 +95,20 @@ export class Deadline {
 /** Returns the cause of a timeout for which no failed attempt is to blame. */
 export function obstacleOf(reason: Text): TrilogError {
   return new TrilogError("unavailable", sentence`Cannot complete request: ${reason}`);
+}
+
+/**
+ * Ends the wait for a read that has the same timeout, but would outlast it while its bytes move. The
+ * read's own error comes first, because that names the servers.
+ */
+export function endingWithin<T>(
+  clock: Clock,
+  timeoutMs: number | undefined,
+  read: Promise<T>,
+): Promise<T> {
+  if (timeoutMs === undefined || timeoutMs === Infinity) return read;
+  const timeoutError = () => retriesExhaustedError(obstacleOf(NO_ANSWER), false);
+  return withTimeout(clock, timeoutMs + 3 * MAX_OVERDUE_MS, read, timeoutError);
 }
 
 /**

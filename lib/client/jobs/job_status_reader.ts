@@ -16,6 +16,7 @@ import { printable, visible } from "../../base/text/visible.ts";
 import { sentence } from "../../base/text/sentence.ts";
 import { groupNoun } from "../../protocol/nouns.ts";
 import {
+  COORDINATOR_TOPIC,
   hasEnded,
   jobStatusMethod,
   type JobStatusRequest,
@@ -24,7 +25,7 @@ import {
   type WireJobStatus,
 } from "../../protocol/mod.ts";
 import type { PartitionRequests } from "../connection/access.ts";
-import { callCoordinatorOf, isCoordinatorTopicMissing } from "../connection/coordinators.ts";
+import { coordinatorPartitionOf, isCoordinatorTopicMissing } from "../connection/coordinators.ts";
 import { warnAboutUnknownFields } from "../warnings.ts";
 import { formatJobAddress, parseJobReference } from "../../protocol/jobs/job_address.ts";
 import { validJobId } from "./job_message.ts";
@@ -199,7 +200,7 @@ export class JobStatusReader {
       if (signal?.aborted) throw this.abortError(signal);
       try {
         const waitMs = Math.min(longPollMs, this.msUntil(endMs));
-        const polled = this.pollOnce(address, condition, waitMs, lastMs);
+        const polled = this.pollOnce(address, condition, waitMs, lastMs, timeoutMs > 0);
         return await (signal === undefined ? polled : this.untilAborted(polled, signal));
       } catch (thrown) {
         const error = toTrilogError(thrown);
@@ -216,16 +217,18 @@ export class JobStatusReader {
     }
   }
 
+  /** If `isStrict`, the poll ends at the monotonic time `lastMs` even while its bytes are moving. */
   private async pollOnce(
     address: PinnedAddress | null,
     condition: Condition,
     waitMs: number,
     lastMs: number,
+    isStrict: boolean,
   ): Promise<StatusResponse> {
     const { clock } = this.access;
     const send = (waitMs: number) => {
       const timeoutMs = Math.min(waitMs + REQUEST_TIMEOUT_MS, this.msUntil(lastMs));
-      return this.request(address, condition, waitMs, timeoutMs);
+      return this.request(address, condition, waitMs, timeoutMs, isStrict ? lastMs : undefined);
     };
     const count = longPolls.get(clock) ?? 0;
     if (count >= MAX_LONG_POLLS && waitMs > 0) {
@@ -245,6 +248,7 @@ export class JobStatusReader {
     condition: Condition,
     waitMs: number,
     timeoutMs: number,
+    latestMs?: number,
   ): Promise<StatusResponse> {
     const { access, access: { clock }, group, target: { id, createGroup, isStored } } = this;
     const [waitEndMs, endMs] = [waitMs, timeoutMs].map((ms) => clock.monotonicMs() + ms);
@@ -259,8 +263,10 @@ export class JobStatusReader {
         return remainingWaitMs();
       },
     };
+    const partition = coordinatorPartitionOf(group);
+    const options = () => ({ deadlineMs: this.msUntil(endMs), latestMs });
     const send = () =>
-      callCoordinatorOf(access, group, jobStatusMethod, request, this.msUntil(endMs))
+      access.partitionRequest(COORDINATOR_TOPIC, partition, jobStatusMethod, request, options())
         .catch((thrown) => {
           if (isCoordinatorTopicMissing(thrown)) return null;
           if (toTrilogError(thrown).code !== "no_such_group") throw thrown;
