@@ -8,6 +8,7 @@ import { TrilogError } from "../../lib/base/errors.ts";
 import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
 import { Client } from "../../lib/client/client.ts";
 import type { ClientOptions } from "../../lib/client/client_options.ts";
+import type { Sockets } from "../../lib/consensus/net/socket.ts";
 import { identityFrom } from "../../lib/verify/sim/deployment/machine.ts";
 import { SlowLink } from "../support/slow_link.ts";
 import { VirtualCluster } from "../support/virtual_cluster.ts";
@@ -87,4 +88,36 @@ Deno.test("a first add supplies whichever part of a workflow is missing", async 
   await cluster.settle(near.deleteTopic("dead"));
   await add();
   assertEquals((await topics()).has("dead"), true);
+});
+
+Deno.test("the timeout of connect also ends a handshake that is moving", async () => {
+  const { cluster, options } = await start(HIGHEST_LEVEL, 320);
+  const connects = [
+    () => Client.connect({ ...options(), timeoutMs: 970 }),
+    () => Client.connect(options(), 970),
+  ];
+  for (const connect of connects) {
+    const error = await assertRejects(() => cluster.settle(connect()), TrilogError);
+    assertEquals(error.code, "unavailable");
+  }
+});
+
+Deno.test("a dial that no call needs ends soon after the first response", async () => {
+  const { cluster, options } = await start(HIGHEST_LEVEL, 10);
+  const { sockets, bootstrap } = options();
+  const silent = "silent:9000";
+  let dial: AbortSignal | undefined;
+  const connect: Sockets["connect"] = (address, signal) => {
+    if (address !== silent) return sockets!.connect(address, signal);
+    dial = signal;
+    return new Promise(() => {});
+  };
+  await cluster.settle(Client.connect({
+    ...options(),
+    bootstrap: [...bootstrap.slice(0, 3), silent],
+    sockets: { connect, listen: (address) => sockets!.listen(address) },
+  }));
+  assertEquals(dial?.aborted, false);
+  await cluster.run(600);
+  assertEquals(dial?.aborted, true);
 });

@@ -3,9 +3,8 @@
  * options.
  */
 
-import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import type { Random } from "../../base/prng.ts";
-import type { Clock } from "../../base/time/clock.ts";
+import type { Clock, Timer } from "../../base/time/clock.ts";
 import { rejectForApplication } from "../application_wording.ts";
 import { newCounters } from "../../consensus/net/reports/counters.ts";
 import { clientPolicy } from "../../consensus/net/handshake/handshake.ts";
@@ -33,23 +32,47 @@ interface ConnectionOwner {
 
 /** A client with a longer bootstrap list would open many connections that it never uses. */
 const MAX_EAGER_DIALS = 7;
+/** The dials that no call needs may outlast the first response by this long. */
+const DIAL_GRACE_MS = 500;
 
 class ApplicationConnections extends MappedRpcClient {
   /** The addresses that are dialled together with the first call, whose successors may need them. */
   private readonly undialled: string[];
+  private readonly clock: Clock;
+  /** Whether those addresses have been dialled, and no call has succeeded yet. */
+  private isStarting = false;
+  private graceTimer: Timer | null = null;
 
   constructor(options: MappedClientOptions) {
     super(options);
+    this.clock = options.clock;
     this.undialled = options.bootstrap.length > MAX_EAGER_DIALS ? [] : [...options.bootstrap];
   }
 
   override call(...request: Parameters<RpcClient["call"]>): ReturnType<RpcClient["call"]> {
-    const response = super.call(...request).catch(rejectForApplication);
-    if (this.undialled.length === 0) return response;
-    for (const address of this.undialled.splice(0)) {
-      this.connect(address).catch(ignoreBecause("a call to that server reports it"));
+    const response = super.call(...request);
+    if (this.undialled.length > 1) {
+      this.isStarting = true;
+      for (const address of this.undialled.splice(0)) this.dialAhead(address);
     }
-    return response;
+    if (!this.isStarting) return response.catch(rejectForApplication);
+    return response.then((result) => {
+      this.limitDials();
+      return result;
+    }, rejectForApplication);
+  }
+
+  override close(...reason: Parameters<RpcClient["close"]>): void {
+    this.graceTimer?.cancel();
+    this.isStarting = false;
+    super.close(...reason);
+  }
+
+  /** Otherwise a silent address would delay the exit of a process that has never needed it. */
+  private limitDials(): void {
+    if (!this.isStarting) return;
+    this.isStarting = false;
+    this.graceTimer = this.clock.after(DIAL_GRACE_MS, () => this.endUnneededDials());
   }
 }
 

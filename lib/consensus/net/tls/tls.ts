@@ -5,6 +5,7 @@
 
 import { TrilogError } from "../../../base/errors.ts";
 import { connect } from "../../../base/platform/deno_connect.ts";
+import { unrefOperation } from "../../../base/platform/deno_unref.ts";
 import { onlyCertificates } from "../../../base/text/pem_blocks.ts";
 import { systemClock } from "../../../base/time/system_clock.ts";
 import { rejectionOf } from "../../../base/tls_rejection.ts";
@@ -173,11 +174,18 @@ async function connectTls(
   // The plain socket must be closed here, because it stays open if the host name is invalid for
   // TLS.
   const connection = await secured.finally(() => plain[Symbol.dispose]());
+  const handshake = connection.handshake();
+  // The handshake cannot be cancelled, so a silent server would keep this process alive for ever.
+  const abandon = () => unrefOperation(handshake);
+  if (signal?.aborted) abandon();
+  signal?.addEventListener("abort", abandon);
   try {
-    await connection.handshake();
+    await handshake;
   } catch (thrown) {
     connection.close();
     throw thrown;
+  } finally {
+    signal?.removeEventListener("abort", abandon);
   }
   return connection;
 }
