@@ -69,6 +69,7 @@ Deno.test("a retried request is answered with the current lease length", async (
     highestSequence: 0,
     isFair: false,
     warning: null,
+    storesLargeValues: false,
   });
 });
 

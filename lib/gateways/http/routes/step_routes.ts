@@ -53,7 +53,8 @@ function writeHandlers(client: ApiClient): Pick<StepHandlers, WriteRoute> {
         ...endMessagesOf(client, input.at_end, false),
         ...endMessagesOf(client, input.at_end_or_death, true),
       ];
-      const given = { ...input, value: input.value ?? input.value_json };
+      const { group, job, name, version = 0 } = input;
+      const given = { group, job, name, version, value: input.value ?? input.value_json };
       const { value, largeValue, attempt, failure, isCancelling } = await store(
         client,
         exchange,

@@ -92,6 +92,8 @@ function withRelations(drawn: ServerLimits): ServerLimits {
     lookaheadJobs: Math.min(drawn.lookaheadJobs, windowRanges),
     // Signals count towards the size of a job's record, and must leave room for its steps.
     signalBytesPerJob: Math.min(drawn.signalBytesPerJob, Math.floor(drawn.stepBytesPerJob / 4)),
+    valueBytesPerJob: drawn.stepBytesPerJob * DEFAULT_LIMITS.valueBytesPerJob /
+      DEFAULT_LIMITS.stepBytesPerJob,
     // Copied jobs cannot fill a table by themselves.
     copiedJobs: Math.min(drawn.copiedJobs, Math.floor(drawn.tableSpans / 4)),
     // A partition evicts only the ticks of deleted schedules.
