@@ -152,12 +152,16 @@ export class MixWorld {
     if (this.members.every(isRaised)) history.protectedFromMs = this.nowMs;
   }
 
-  /** Returns the long-lived session with this name, and starts it if it is not running. */
+  /**
+   * Returns the long-lived session with this name, and starts it if it is not running. An action can
+   * outlast the stop of the application, so a session that it starts then stays paused until its end.
+   */
   session(user: string, name = user || "application"): Session {
     const existing = this.sharedSessions.get(name);
     if (existing?.process.alive) return existing;
     const session = this.newSession(user, name);
     this.sharedSessions.set(name, session);
+    if (this.isApplicationStopped) session.process.pause();
     return session;
   }
 
@@ -199,6 +203,7 @@ export class MixWorld {
     this.restartSessions();
     return () => {
       this.isApplicationStopped = false;
+      for (const { process } of this.sharedSessions.values()) process.resume();
       for (const program of this.programs) program.start();
     };
   }
