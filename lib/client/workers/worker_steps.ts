@@ -38,10 +38,12 @@ export class WorkerSteps {
   /** Resolves with the coordinator's response, whose `value` is the stored one even if it is large. */
   async store(request: StepRequest, job: Job, isAbandoned: () => boolean): Promise<StepResponse> {
     try {
-      const first = needsUpload(request) ? null : await this.sender.store(request, isAbandoned);
-      const response = first === null || first.error?.code === "upload_needed"
-        ? await this.storeUploaded(request, job, isAbandoned)
-        : first;
+      let response = needsUpload(request) ? null : await this.sender.store(request, isAbandoned);
+      while (response === null || response.error?.code === "upload_needed") {
+        const uploaded = await this.upload(request, job, isAbandoned);
+        // One more `await` behind the response would let the later steps of its batch overtake it.
+        response = await this.sender.store(uploaded, isAbandoned);
+      }
       if (!response.largeValue) return response;
       // A repeated request can find its own value moved. Reading it would let later steps overtake it.
       if (!this.jobsInDoubt.has(job)) return { ...response, value: request.value };
@@ -55,14 +57,10 @@ export class WorkerSteps {
     }
   }
 
-  private storeUploaded(request: StepRequest, job: Job, isAbandoned: () => boolean) {
+  private upload(request: StepRequest, job: Job, isAbandoned: () => boolean) {
     // The step has finished its work, so a slow link must not make it time out.
     const onPiece = () => request.restartsTimeout && job.timeout?.restart();
-    return this.transfers.storeUploaded(
-      { job: request, isAbandoned, onPiece },
-      request,
-      this.access.newRequestId(),
-      (uploaded) => this.sender.store(uploaded, isAbandoned),
-    );
+    const owner = { job: request, isAbandoned, onPiece };
+    return this.transfers.uploaded(owner, request, this.access.newRequestId());
   }
 }

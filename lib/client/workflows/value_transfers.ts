@@ -79,14 +79,23 @@ export class ValueTransfers {
     id: string,
     store: (request: StepRequest) => Promise<StepResponse>,
   ): Promise<StepResponse> {
-    const text = utf8(request.value!);
-    const upload = { id, bytes: text.length };
     for (;;) {
-      await this.upload(owner, { name: request.name, ...upload }, text);
-      const response = await store({ ...request, value: null, upload });
+      const response = await store(await this.uploaded(owner, request, id));
       // The coordinator has changed since the last piece.
       if (response.error?.code !== "upload_needed") return response;
     }
+  }
+
+  /** Uploads the value of a step under an id, and returns the request that names that upload. */
+  async uploaded(
+    owner: TransferredJob & { readonly job: Delivery },
+    request: StepRequest,
+    id: string,
+  ): Promise<StepRequest> {
+    const text = utf8(request.value!);
+    const upload = { id, bytes: text.length };
+    await this.upload(owner, { name: request.name, ...upload }, text);
+    return { ...request, value: null, upload };
   }
 
   /** Resolves when the coordinator has the value or does not want it, or the job is abandoned. */

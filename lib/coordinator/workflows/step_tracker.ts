@@ -32,6 +32,7 @@ import {
   refusesSignal,
   stepNamed,
 } from "./job_record.ts";
+import type { PlaceInRequest } from "./request_order.ts";
 import { RoundWrites } from "./round_writes.ts";
 import type { ChildOrigin, SignalWrite, StepWrite } from "./step_batch.ts";
 import { hasSteps, isUnfinished, leasedJobOf } from "./step_context.ts";
@@ -75,6 +76,10 @@ export const FENCED: StepResponse = {
 };
 /** An upper bound for the encoded size of a write without its texts and messages. */
 const WRITE_BYTES = 400;
+const BEHIND_DEFERRED: Deferral = {
+  code: "unavailable",
+  reason: "an earlier step of the job is waiting for room. Try again",
+};
 
 export function refused(code: ErrorCode, message: string): StepResponse {
   return { ...FENCED, status: "refused", error: { code, message } };
@@ -206,7 +211,11 @@ export class StepTracker {
   }
 
   /** Stores a step or a cursor, or begins or repeats a wait. The caller has checked the request. */
-  store(request: StepRequest, origin: ChildOrigin | null): Promise<StepResponse> {
+  store(
+    request: StepRequest,
+    origin: ChildOrigin | null,
+    place?: PlaceInRequest,
+  ): Promise<StepResponse> {
     const { sharePartition, offset, name, value, forMs, untilMs, signals, messages } = request;
     const errorLength = request.error
       ? request.error.name.length + request.error.message.length
@@ -220,7 +229,8 @@ export class StepTracker {
       bytesOfEndMessages(request.endMessages);
     const entry: Promise<StepResponse> = this.writes.submit(bytes, (round) => {
       const largeValue = this.values.uploadOf(request);
-      const refusal = this.refusalOf(request, largeValue, round);
+      if (place?.isBehindDeferred()) return () => deferred(request, BEHIND_DEFERRED);
+      const refusal = this.refusalOf(request, largeValue, round, place);
       if (refusal !== null) return () => refusal;
       if (largeValue !== null) this.values.finishUpload(request, entry);
       const wake = wakeRequestOf(this.options.machine.records.get(sharePartition, offset), request);
@@ -279,7 +289,12 @@ export class StepTracker {
     request: StepRequest,
     largeValue: ValueReference | null,
     round: Round,
+    place: PlaceInRequest | undefined,
   ): StepResponse | null {
+    const defer = (deferral: Deferral) => {
+      place?.defer();
+      return deferred(request, deferral);
+    };
     const { sharePartition, offset, delivery, kind, name } = request;
     const level = this.options.level();
     if (request.sendsWithSave && level < SAVE_MESSAGES_LEVEL) {
@@ -295,12 +310,12 @@ export class StepTracker {
       const reason = `the job has stored this name for another kind of step. Choose a new name`;
       return refused("invalid_argument", `${actionOf(request)}: ${reason}`);
     }
-    if (excess === null) return lacksValue && !stored ? deferred(request, UPLOAD_NEEDED) : null;
+    if (excess === null) return lacksValue && !stored ? defer(UPLOAD_NEEDED) : null;
     if (excess.mayUseDisk) {
       // The values of the other writes can be moved only once they are in the record.
       const isBusy = this.growth.hasOtherWrites(request, round);
       const deferral = this.values.makeRoom(request) ?? (isBusy ? RECORD_BUSY : null);
-      if (deferral !== null) return deferred(request, deferral);
+      if (deferral !== null) return defer(deferral);
     }
     const message = `${actionOf(request)}: ${excess.reason}`;
     round.marks?.reach("step_limit_exceeded");

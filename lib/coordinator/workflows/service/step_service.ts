@@ -53,6 +53,7 @@ import { keyOfStoredJob, readJob, withOriginsOfSave, withOriginsOfSender } from 
 import { messageWith, type SentMessages, stepsDisabledError } from "./sent_messages.ts";
 import { bytesOfValue, FIELD_BYTES, withSpace } from "./step_space.ts";
 import { signalJob } from "./signal_service.ts";
+import { type PlaceInRequest, RequestOrder } from "../request_order.ts";
 import { versionCountsOf } from "../version_counts.ts";
 import { sentence, type Text } from "../../../base/text/sentence.ts";
 import { THIS_GROUP } from "../../../protocol/nouns.ts";
@@ -72,8 +73,13 @@ export function serveSteps(options: StepServiceOptions): void {
   handle(storeStepsMethod, async (group, { steps }) => {
     requireToStore(group, steps);
     const checked = await Promise.all(steps.map((step) => checkedStep(options, group, step)));
+    const order = new RequestOrder();
     const responses = await Promise.all(
-      checked.map((one) => "status" in one ? one : store(group, one.request, one.origin)),
+      checked.map((one, at) =>
+        "status" in one
+          ? one
+          : store(group, one.request, one.origin, order.placeOf(one.request, at))
+      ),
     );
     let characters = 0;
     const end = responses.findIndex(({ value, error, failure }) =>
@@ -112,6 +118,7 @@ function store(
   { partition, coordinator }: GroupCall,
   request: StepRequest,
   origin: ChildOrigin | null,
+  place: PlaceInRequest,
 ): Promise<StepResponse> {
   const { sharePartition, offset, name, value, messages } = request;
   const isRepeated = stepNamed(partition.machine.records.get(sharePartition, offset), name);
@@ -122,11 +129,12 @@ function store(
   );
   const bytes = (isRepeated ? 0 : FIELD_BYTES) + valueBytes + bytesOfAllSent(messages) +
     bytesOfEndMessages(request.endMessages);
-  const store = () => coordinator.steps.store(request, origin);
+  const store = () => coordinator.steps.store(request, origin, place);
   return withSpace(partition, bytes, store, bytesOfAllSent(messages) > 0).catch(
     (thrown) => {
       const error = toTrilogError(thrown);
       if (error.code !== "disk_full") throw thrown;
+      place.defer();
       return refused(error.code, messageWith(actionOf(request), error));
     },
   );
