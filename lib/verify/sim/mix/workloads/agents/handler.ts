@@ -1,6 +1,7 @@
 /** This module is the handler of the workload `agents`. */
 
 import { PermanentError, type QueueJob } from "../../../../../client/mod.ts";
+import type { Session } from "../../session.ts";
 import { withoutStack } from "../workers.ts";
 import type { AgentLedger } from "./ledger.ts";
 
@@ -13,23 +14,30 @@ export interface State {
   readonly round: number;
 }
 
-export async function runAgent(ledger: AgentLedger, job: QueueJob<State>): Promise<void> {
+export async function runAgent(
+  ledger: AgentLedger,
+  job: QueueJob<State>,
+  session: Session,
+): Promise<void> {
   const { round } = job.data;
   const order = ledger.orders[job.data.order];
   const agent = ledger.agentOf(order, job.address, round);
   let position = 0;
-  const fetchPage = async (name: string, bytes: number) => {
+  const fetchPage = async (name: string, bytes: number, runMs: number) => {
     let [hasRun, isRepeated] = [false, false];
     const value = await job.step(name, () => {
       [hasRun, isRepeated] = [true, agent.results.has(name)];
-      return ledger.newValue(agent, name, bytes);
+      const page = ledger.newValue(agent, name, bytes);
+      return runMs === 0 ? page : session.sleep(runMs).then(() => page);
     });
     if (isRepeated) ledger.noteRepeatedRun(agent, name);
     ledger.count(hasRun ? "pages" : "replayed_pages");
     ledger.noteResult(agent, name, value, position++);
   };
-  for (const [stage, { sizes, then }] of order.stages.entries()) {
-    await Promise.all(sizes.map((bytes, at) => fetchPage(`page ${stage}.${at}`, bytes)));
+  for (const [stage, { sizes, staggerMs = 0, then }] of order.stages.entries()) {
+    await Promise.all(
+      sizes.map((bytes, at) => fetchPage(`page ${stage}.${at}`, bytes, at * staggerMs)),
+    );
     if (then === "sleep") await job.sleep(`sleep ${stage}`, SLEEP_MS);
     else if (then !== "continue" && !agent.failedStages.has(stage)) {
       agent.failedStages.add(stage);

@@ -14,6 +14,8 @@ export interface Settings {
 export interface Stage {
   /** The size of each step's value as JSON. */
   readonly sizes: readonly number[];
+  /** Each step takes this much longer than the one before it, so that it meets that one's upload. */
+  readonly staggerMs?: number;
   readonly then: "continue" | "sleep" | "fail" | "die";
 }
 

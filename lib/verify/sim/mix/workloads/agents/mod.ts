@@ -26,6 +26,7 @@ function drawAgent(random: Prng): AgentPlan {
   const drawSize = () => random.chance(0.02) ? UPLOADED_BYTES : random.pick(SIZES);
   const drawStage = (): Stage => ({
     sizes: Array.from({ length: random.pick([1, 1, 2, 4]) }, drawSize),
+    staggerMs: random.pick([0, 0, 1, 5, 20]),
     then: random.pick(["continue", "continue", "sleep", "sleep", "fail", "fail", "die"] as const),
   });
   return {
@@ -67,10 +68,11 @@ const oldWorker = action({
   role: "client",
   summary: "a worker that does not know large values asks for jobs",
   atMost: 4,
-  draw: (random) => ({ waitMs: random.pick([0, 1_000, 3_000]) }),
-  describe: ({ waitMs }) =>
-    `a worker of 0.9.0 waits up to ${formatDuration(waitMs)} for jobs of ${AGENTS}`,
-  run: ({ waitMs }, running) => running.takeAsOldWorker(waitMs),
+  draw: (random) => ({ waitMs: random.pick([0, 1_000, 3_000]), isAlone: random.chance(0.5) }),
+  describe: ({ waitMs, isAlone }) =>
+    `a worker of 0.9.0 waits up to ${formatDuration(waitMs)} for jobs of ${AGENTS}` +
+    (isAlone ? ", whose other workers are stopped" : ""),
+  run: ({ waitMs, isAlone }, running) => running.takeAsOldWorker(waitMs, isAlone),
 });
 
 export const agents: Workload<Settings, RunningAgents> = {

@@ -9,6 +9,7 @@ import type { PinnedAddress } from "../../../../../protocol/mod.ts";
 import { finalRead } from "../../final_reads.ts";
 import type { Call } from "../../history.ts";
 import type { WorkloadPlan } from "../../plan.ts";
+import type { Program } from "../../programs.ts";
 import type { Session } from "../../session.ts";
 import type { RunningWorkload } from "../../workload.ts";
 import type { MixWorld } from "../../world.ts";
@@ -37,6 +38,7 @@ interface BegunJob {
 
 export class RunningAgents implements RunningWorkload {
   private readonly ledger: AgentLedger;
+  private readonly workers: Program[] = [];
 
   constructor(private readonly world: MixWorld, private readonly plan: WorkloadPlan<Settings>) {
     this.ledger = new AgentLedger(world);
@@ -50,11 +52,10 @@ export class RunningAgents implements RunningWorkload {
     await this.open();
     const options = { concurrency: 4, stopOnSignal: false, onError() {} };
     for (let number = 1; number <= WORKERS; number += 1) {
-      startWorker(
-        this.world,
-        `${AGENTS}-worker-${number}`,
-        this.plan.user,
-        (session) => this.queueOf(session).process((job) => runAgent(this.ledger, job), options),
+      const launch = (session: Session) =>
+        this.queueOf(session).process((job) => runAgent(this.ledger, job, session), options);
+      this.workers.push(
+        startWorker(this.world, `${AGENTS}-worker-${number}`, this.plan.user, launch),
       );
     }
   }
@@ -105,8 +106,13 @@ export class RunningAgents implements RunningWorkload {
     return this.call(session, "cancel_agent", (queue) => queue.cancel(job.address, NO_WARNINGS));
   }
 
-  takeAsOldWorker(waitMs: number): Promise<Call> {
-    return takeAsOldWorker(this.world, this.session, waitMs);
+  /** Newer workers are served first, so an old one meets most jobs only if it is alone. */
+  async takeAsOldWorker(waitMs: number, isAlone: boolean): Promise<Call> {
+    if (isAlone) {
+      await Promise.all(this.workers.map((worker) => worker.stop(waitMs)));
+      this.world.during("stop_program", AGENTS, waitMs);
+    }
+    return await takeAsOldWorker(this.world, this.session, waitMs);
   }
 
   /** Reads all values of a job, as `replayJobs` does. */
