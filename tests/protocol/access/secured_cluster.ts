@@ -98,13 +98,27 @@ export class UserSession {
     { headers = {}, signal = new AbortController().signal }: Partial<HttpRequest> = {},
   ): Promise<HttpResponse> {
     const [method, path] = route.split(" ");
-    const pairs = Object.entries(parameters).map(([name, value]) => [name, String(value)]);
-    const query = String(new URLSearchParams(pairs));
-    const request = { from: "127.0.0.1:1", method, path, query, body: new Uint8Array(), signal };
+    // A query string cannot hold an object.
+    const { inBody = [], inQuery = [] } = Object.groupBy(
+      Object.entries(parameters),
+      ([, value]) => String(value).includes("[object Object]") ? "inBody" : "inQuery",
+    );
+    const query = String(
+      new URLSearchParams(inQuery.map(([name, value]) => [name, String(value)])),
+    );
+    const text = inBody.length === 0 ? "" : JSON.stringify(Object.fromEntries(inBody));
+    const body = new TextEncoder().encode(text);
+    const request = { from: "127.0.0.1:1", method, path, query, body, signal };
     const { api } = this.cluster;
     if (this.cookie === null && this.name !== "") {
       const authorization = `Basic ${btoa(`${this.name}:${this.password}`)}`;
-      const signIn = { method: "POST", path: "/session", query: "", headers: { authorization } };
+      const signIn = {
+        method: "POST",
+        path: "/session",
+        query: "",
+        headers: { authorization },
+        body: new Uint8Array(),
+      };
       this.cookie =
         (await api.handle({ ...request, ...signIn })).headers["set-cookie"].split(";")[0];
     }

@@ -438,6 +438,7 @@ const dataCases = [
     { ...leaseStory, reverse: all(release, send(`${WORK}/save`, leased({ name: "b", value: 2 }))) },
     [`${WORK}/renew`, leased({ progress: 1 })],
     [`${WORK}/step`, leased({ name: "a", value: 1 })],
+    [`${WORK}/upload`, leased({ name: "a", upload: { id: "v", bytes: 1 }, from: 0, text: "1" })],
     [`${WORK}/save`, leased({ name: "b", value: 1 })],
   ),
 ];
