@@ -13,8 +13,9 @@ from processes import PATIENCE, Server, fails_with
 
 import trilog
 from trilog import _permits
-from trilog._store import listing
+from trilog._store import listing, operations
 from trilog._store.changes import ChangeReader
+from trilog._store.write_count import WriteCount
 
 KEYS = ["a/b", "a//b/", "..", "a/../b", "ä 😀+%2F?&#=", "take", "\n\0", b"\xff/\xfe", "é" * 2000]
 
@@ -169,3 +170,36 @@ def test_a_stream_may_be_cut_at_any_byte():
         *early, last = [reader.feed(bytes([byte])) for byte in head + event]
         assert not any(early) and last.status == status and not reader.is_reusable
         assert (b'[{"key": "a: b"}], "revision": 9' in last.body) == (status == 200)
+
+
+def refusal(code, message="", *, is_repeat=False):
+    error = trilog.TrilogError(code, message)
+    error._follows_lost_response = is_repeat
+    return error
+
+
+def test_a_write_with_an_old_count_is_repeated_only_if_it_cannot_have_happened():
+    write = operations.delete("a", {}, count := WriteCount())
+    assert next(write).path == "/store"
+    assert write.send({"store_writes": 5}).fields["store_writes"] == 5
+    assert write.throw(refusal("session_expired")).path == "/store"
+    assert write.send({"store_writes": 70_000}).fields["store_writes"] == 70_000
+    with pytest.raises(StopIteration):
+        write.send({"existed": True, "store_writes": 70_001})
+    write = operations.delete("a", {}, count)
+    assert next(write).fields["store_writes"] == 70_001
+    with fails_with("outcome_unknown"):
+        write.throw(refusal("session_expired", is_repeat=True))
+
+
+def test_a_write_has_no_count_at_an_old_server_or_with_a_given_id():
+    next(write := operations.delete("a", {}, WriteCount()))
+    assert "store_writes" not in write.throw(refusal("no_such_route")).fields
+    next(write := operations.delete("a", {}, WriteCount()))
+    write.send({"store_writes": 5})
+    unknown = refusal(
+        "invalid_argument", 'Cannot use parameter "store_writes": there is no such parameter'
+    )
+    assert "store_writes" not in write.throw(unknown).fields
+    given = next(operations.delete("a", {"request_id": "mine"}, WriteCount()))
+    assert given.method == "DELETE" and "store_writes" not in given.fields

@@ -192,6 +192,15 @@ export class StoreRequests implements KeyValueStore {
     return await this.calls.newRequestId(operation);
   }
 
+  /** The store's number of write requests as of the last response, or null before the first. */
+  get knownWrites(): number | null {
+    return this.backend.requests;
+  }
+
+  countWrites(options: KvRequestOptions = {}): Promise<number> {
+    return this.calls.requestCount(this.begin(options, REQUEST_OPTIONS, () => "count the writes"));
+  }
+
   private begin(
     options: KvRequestOptions,
     optionNames: readonly string[],

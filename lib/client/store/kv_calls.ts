@@ -117,7 +117,8 @@ export class StoreCalls {
       const response = decodeResponse(result.response);
       if (response.kind !== "refused" || response.code !== "session_expired") return response;
       if (retry.mayHaveHappened || givenId !== undefined) {
-        throw unknownOutcome(operation, errorReason(FORGOTTEN), FORGOTTEN);
+        const cause = retry.mayHaveHappened ? FORGOTTEN : FORGOTTEN_BEFORE_CALL;
+        throw unknownOutcome(operation, errorReason(cause), cause);
       }
       // This client had been idle, so the count in the id was too old from the start.
       if (retry.remainingMs <= 0) throw failure(operation.action(), TOO_MANY_WRITES);
@@ -138,7 +139,7 @@ export class StoreCalls {
     };
   }
 
-  private async requestCount(operation: StoreOperation): Promise<number> {
+  async requestCount(operation: StoreOperation): Promise<number> {
     return expected("requests", await this.query({ op: "requests" }, operation), operation)
       .requests;
   }
@@ -152,6 +153,11 @@ export class StoreCalls {
 const FORGOTTEN = new TrilogError(
   "session_expired",
   "Cannot repeat a write: the store no longer remembers the request",
+);
+/** The cause of an unknown outcome if only an earlier call with the same id can have had an effect. */
+export const FORGOTTEN_BEFORE_CALL: TrilogError = new TrilogError(
+  FORGOTTEN.code,
+  FORGOTTEN.message,
 );
 const TOO_MANY_WRITES = new TrilogError("overloaded", "Cannot write: the store is overloaded");
 

@@ -3,6 +3,7 @@
  * subject, and `router.ts` holds the logic that they share.
  */
 
+import type { StoreRequests } from "../../client/store/kv.ts";
 import { limits } from "../../base/limits.ts";
 import type { KeyValueStore } from "../../client/store/kv_types.ts";
 import { clusterHandlers } from "./routes/cluster.ts";
@@ -119,7 +120,7 @@ export class HttpApi extends HttpRouter {
       ...jobHistoryHandlers(client),
       ...stepHandlers(client),
       ...scheduleHandlers(client),
-      ...storeHandlers({ kv: client.kv, clock: client.clock, access }),
+      ...storeHandlers({ kv: client.kv as StoreRequests, clock: client.clock, access }),
       ...options.registrationHandlers(client),
       ...clusterHandlers(client),
       ...silenceHandlers(options.witness),

@@ -172,3 +172,15 @@ Deno.test("a node without a token serves its store no further than its own port 
   assertEquals(widens("0.0.0.0:2", "127.0.0.1:1", false), false);
   assertEquals([widens("127.0.0.1:2", "k1:1"), widens("k1:2", "0.0.0.0:1")], [false, false]);
 });
+
+Deno.test("a repeat with a count of writes is recognised, and refused once it is forgotten", async () => {
+  const world = new StoreWorld();
+  const { store_writes } = await world.ask("GET /store");
+  const write = { ...ON, request_id: "first", store_writes };
+  const first = await world.ask("PUT /kv/a", write);
+  assertEquals([first.store_writes, await world.ask("PUT /kv/a", write)], [1, first]);
+  for (let at = 0; at <= 65_536; at += 1) await world.store.kv.delete("other");
+  const late = await world.ask("PUT /kv/a", write);
+  assertEquals([late.http, late.code], [400, "session_expired"]);
+  assertEquals((await world.ask("GET /kv/a")).revision, first.revision);
+});

@@ -55,13 +55,30 @@ export const writeFields = {
     description: "A unique id, with which the request can be repeated without a second effect " +
       "until 65,536 other writes have followed it.",
   },
+  store_writes: optional(
+    whole,
+    "A recent `store_writes` of a response, which is the same in all attempts of this request. If the store may have forgotten the request, it then refuses it with `session_expired`.",
+  ),
 };
-const needs = { fence_key: "fence_revision", fence_revision: "fence_key" };
+const needs = {
+  fence_key: "fence_revision",
+  fence_revision: "fence_key",
+  store_writes: "request_id",
+};
+const counted = {
+  store_writes: optional(whole, "The store's number of writes, if the request has `store_writes`."),
+};
 
 const NOT_MET = { 412: "The condition of If-Match or If-None-Match does not hold." };
 const WRITE_FAILURES = { 409: "The lock that the fence names is no longer held.", ...NOT_MET };
 
 export const STORE_ROUTES = {
+  "GET /store": {
+    operation: "describeStore",
+    effect: READ,
+    does: "return the number of writes that the store has received",
+    answers: { store_writes: required(whole, "The value for the `store_writes` of a write.") },
+  },
   "GET /kv": {
     operation: "listKeys",
     effect: READ,
@@ -108,7 +125,7 @@ export const STORE_ROUTES = {
       excludes: { value: ["value_base64", "json"], value_base64: ["json"] },
       needs,
     },
-    answers: { revision },
+    answers: { revision, ...counted },
     hasEntityTag: true,
     statuses: { ...WRITE_FAILURES, 507: "The store is full." },
   },
@@ -120,7 +137,7 @@ export const STORE_ROUTES = {
     headers: preconditions,
     takes: { ttl_seconds: required(timeToLive, "The time to live, from now on."), ...writeFields },
     rules: { needs },
-    answers: { revision },
+    answers: { revision, ...counted },
     hasEntityTag: true,
     statuses: WRITE_FAILURES,
   },
@@ -132,7 +149,7 @@ export const STORE_ROUTES = {
     headers: preconditions,
     takes: writeFields,
     rules: { needs },
-    answers: { existed: required(flag, "Whether the key existed.") },
+    answers: { existed: required(flag, "Whether the key existed."), ...counted },
     statuses: WRITE_FAILURES,
   },
   "GET /watch": {

@@ -8,7 +8,10 @@ import { charactersOf, utf8 } from "../../../base/encoding/bytes.ts";
 import type { Clock } from "../../../base/time/clock.ts";
 import { type ErrorCode, toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { type Access, principalName } from "../../../protocol/access/access.ts";
-import type { KeyValueStore, KvWriteOptions } from "../../../client/store/kv_types.ts";
+import type { StoreRequests } from "../../../client/store/kv.ts";
+import { FORGOTTEN_BEFORE_CALL } from "../../../client/store/kv_calls.ts";
+import { storeRequestId } from "../../../protocol/store_format.ts";
+import type { KvWriteOptions } from "../../../client/store/kv_types.ts";
 import { keyBytes, prefixBytes, quotedKey } from "../../../client/store/kv_values.ts";
 import { LOCK_PREFIX } from "../../../client/store/lock_options.ts";
 import { hasRevision, type RevisionSet } from "../../../base/collections/revision_set.ts";
@@ -29,7 +32,7 @@ import { StoreWatches } from "./store_watch.ts";
 
 /** A store and the users who may access it. */
 export interface ServedStore {
-  readonly kv: KeyValueStore;
+  readonly kv: StoreRequests;
   readonly clock: Clock;
   readonly access: Access;
 }
@@ -45,7 +48,11 @@ const WRITE_STATUSES: { readonly [Code in ErrorCode]?: number } = {
 export function storeHandlers(store: ServedStore): Handlers<typeof STORE_ROUTES> {
   const { kv, access } = store;
   const watches = new StoreWatches(kv, store.clock);
+  const counted = ({ store_writes: given }: WriteInput) =>
+    given === undefined ? {} : { store_writes: kv.knownWrites ?? given };
   return {
+    "GET /store": async (exchange) =>
+      success({ store_writes: await kv.countWrites({ timeoutMs: exchange.remainingMs() }) }),
     "GET /kv/{key}": (exchange, { key }) => get(store, exchange, keyBytes(key)),
     async "GET /kv"(exchange, { after: cursor, limit, ...input }) {
       const prefix = prefixBytes(input.prefix ?? "");
@@ -68,7 +75,7 @@ export function storeHandlers(store: ServedStore): Handlers<typeof STORE_ROUTES>
           const timeoutMs = exchange.remainingMs();
           await kv.renew(input.key, { ttlMs, ifRevision: revision, timeoutMs });
         }
-        return tagged({ revision });
+        return tagged({ revision, ...counted(input) });
       });
     },
     "PATCH /kv/{key}"(exchange, input) {
@@ -78,12 +85,13 @@ export function storeHandlers(store: ServedStore): Handlers<typeof STORE_ROUTES>
         const ifRevisionIn = options.ifRevisionIn && allowingAbsence(options.ifRevisionIn);
         // The holder counts from a renewal that succeeds, so a repeat must renew the lock again.
         const requestId = isLockRequest(input.key, options) ? undefined : options.requestId;
-        return tagged(await kv.renew(input.key, { ...options, ifRevisionIn, requestId, ttlMs }));
+        const renewed = await kv.renew(input.key, { ...options, ifRevisionIn, requestId, ttlMs });
+        return tagged({ ...renewed, ...counted(input) });
       });
     },
     "DELETE /kv/{key}": (exchange, input) =>
       write(access, exchange, input, ["delete"], async (options) => {
-        return success({ existed: await kv.delete(input.key, options) });
+        return success({ existed: await kv.delete(input.key, options), ...counted(input) });
       }),
     "GET /watch"(exchange, { after, ...input }) {
       const prefix = prefixBytes(input.prefix ?? "");
@@ -152,11 +160,14 @@ async function write(
   if (fence !== undefined) access.authorizeKey(principal, "consume", fence.key);
   const ifRevisionIn = allowedRevisions(preconditionsOf(exchange.headers)) ?? undefined;
   // Programs that share a token may use the same request ids, so the content is hashed too.
-  const requestId = input.request_id && new RequestHash(
+  const hash = input.request_id && new RequestHash(
     principalName(principal),
     input.request_id,
     ...[key, ...content, fence?.key, fence?.token, JSON.stringify(ifRevisionIn)].map(hashable),
   ).id;
+  const requestId = hash && input.store_writes !== undefined
+    ? storeRequestId(input.store_writes, hash)
+    : hash;
   // A write that names a revision, such as the release of a lock, cannot undo a newer one.
   const namesRevision = (exchange.headers["if-match"] ?? "*") !== "*";
   const held = requestId || namesRevision ? null : exchange.received.admitFrequentChange();
@@ -165,6 +176,7 @@ async function write(
     return await run({ ifRevisionIn, fence, requestId, timeoutMs: exchange.remainingMs() });
   } catch (thrown) {
     const error = toTrilogError(thrown);
+    if (error.cause === FORGOTTEN_BEFORE_CALL) return failure(FORGOTTEN_BEFORE_CALL);
     const status = WRITE_STATUSES[error.code];
     if (status === undefined) throw error;
     return { ...failure(error), status };

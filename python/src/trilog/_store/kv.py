@@ -12,6 +12,7 @@ from .changes import Changes
 from .listing import list_keys
 from .operations import KvWriteOptions
 from .values import KvChange, KvEntry, KvPage, prefix_bytes
+from .write_count import WriteCount
 
 
 class KeyValueStore:
@@ -23,6 +24,7 @@ class KeyValueStore:
 
     def __init__(self, transport: Transport, closings: Closings) -> None:
         self._transport, self._closings = transport, closings
+        self._count = WriteCount()
 
     def get(self, key: str | bytes, *, timeout: Duration | None = None) -> KvEntry | None:
         """Returns a key's entry, or None if the key does not exist."""
@@ -41,7 +43,9 @@ class KeyValueStore:
 
         Text and bytes are stored as they are, and any other value as JSON.
         """
-        return self._transport.run(within(timeout, operations.put(key, value, ttl, options)))
+        return self._transport.run(
+            within(timeout, operations.put(key, value, ttl, options, self._count))
+        )
 
     def delete(
         self,
@@ -51,7 +55,7 @@ class KeyValueStore:
         **options: Unpack[KvWriteOptions],
     ) -> bool:
         """Deletes a key and returns whether it existed."""
-        return self._transport.run(within(timeout, operations.delete(key, options)))
+        return self._transport.run(within(timeout, operations.delete(key, options, self._count)))
 
     def renew(
         self,
@@ -65,7 +69,9 @@ class KeyValueStore:
 
         Raises `no_such_key` if the conditions hold but the key is missing.
         """
-        return self._transport.run(within(timeout, operations.renew(key, ttl, options)))
+        return self._transport.run(
+            within(timeout, operations.renew(key, ttl, options, self._count))
+        )
 
     def list(
         self,
@@ -101,6 +107,7 @@ class AsyncKeyValueStore:
 
     def __init__(self, transport: AsyncTransport, closings: Closings) -> None:
         self._transport, self._closings = transport, closings
+        self._count = WriteCount()
 
     async def get(self, key: str | bytes, *, timeout: Duration | None = None) -> KvEntry | None:
         """See `KeyValueStore.get`."""
@@ -116,7 +123,9 @@ class AsyncKeyValueStore:
         **options: Unpack[KvWriteOptions],
     ) -> int:
         """See `KeyValueStore.set`."""
-        return await self._transport.run(within(timeout, operations.put(key, value, ttl, options)))
+        return await self._transport.run(
+            within(timeout, operations.put(key, value, ttl, options, self._count))
+        )
 
     async def delete(
         self,
@@ -126,7 +135,9 @@ class AsyncKeyValueStore:
         **options: Unpack[KvWriteOptions],
     ) -> bool:
         """See `KeyValueStore.delete`."""
-        return await self._transport.run(within(timeout, operations.delete(key, options)))
+        return await self._transport.run(
+            within(timeout, operations.delete(key, options, self._count))
+        )
 
     async def renew(
         self,
@@ -137,7 +148,9 @@ class AsyncKeyValueStore:
         **options: Unpack[KvWriteOptions],
     ) -> int:
         """See `KeyValueStore.renew`."""
-        return await self._transport.run(within(timeout, operations.renew(key, ttl, options)))
+        return await self._transport.run(
+            within(timeout, operations.renew(key, ttl, options, self._count))
+        )
 
     async def list(
         self,

@@ -20,6 +20,7 @@ from .values import (
     value_bytes,
     whole_option,
 )
+from .write_count import WriteCount
 
 
 class KvWriteOptions(TypedDict, total=False):
@@ -66,6 +67,13 @@ def _write(method: str, key: bytes, content: Fields, options: KvWriteOptions) ->
     return Request(method, path, fields, headers=headers, kind="addition", is_retry=is_retry)
 
 
+def _send(write: Request, count: WriteCount | None) -> Operation[Fields]:
+    """An id that the caller has given must mean the same in its next call, so it gets no count."""
+    if count is None or write.is_retry:
+        return (yield write)
+    return (yield from count.send(write))
+
+
 def get(key: str | bytes) -> Operation[KvEntry | None]:
     path, fields = _place_of(key_bytes(key))
     try:
@@ -77,23 +85,31 @@ def get(key: str | bytes) -> Operation[KvEntry | None]:
 
 
 def put(
-    key: str | bytes, value: object, ttl: Duration | None, options: KvWriteOptions
+    key: str | bytes,
+    value: object,
+    ttl: Duration | None,
+    options: KvWriteOptions,
+    count: WriteCount | None = None,
 ) -> Operation[int]:
     encoded = key_bytes(key)
     content: Fields = {"value_base64": base64.b64encode(value_bytes(encoded, value)).decode()}
     if ttl is not None:
         content["ttl_seconds"] = ttl_seconds(ttl)
-    return int((yield _write("PUT", encoded, content, options))["revision"])
+    return int((yield from _send(_write("PUT", encoded, content, options), count))["revision"])
 
 
-def delete(key: str | bytes, options: KvWriteOptions) -> Operation[bool]:
-    return bool((yield _write("DELETE", key_bytes(key), {}, options))["existed"])
+def delete(
+    key: str | bytes, options: KvWriteOptions, count: WriteCount | None = None
+) -> Operation[bool]:
+    return bool((yield from _send(_write("DELETE", key_bytes(key), {}, options), count))["existed"])
 
 
-def renew(key: str | bytes, ttl: Duration, options: KvWriteOptions) -> Operation[int]:
+def renew(
+    key: str | bytes, ttl: Duration, options: KvWriteOptions, count: WriteCount | None = None
+) -> Operation[int]:
     try:
         request = _write("PATCH", key_bytes(key), {"ttl_seconds": ttl_seconds(ttl)}, options)
-        return int((yield request)["revision"])
+        return int((yield from _send(request, count))["revision"])
     except TrilogError as error:
         # HTTP reports a missing key before a failed condition, and the libraries do the reverse.
         if error.code != "no_such_key" or not options.get("if_revision"):

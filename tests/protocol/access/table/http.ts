@@ -157,7 +157,9 @@ const jobRows: readonly Row[] = [
     })
   ),
   groupRow("GET /groups/{group}/job/timeline", { id: "welcome" }),
-  groupRow("POST /groups/{group}/job/download", { id: "welcome", ...firstPiece }),
+  row(INSPECT, "POST /groups/{group}/job/download", async (user) => {
+    return { group: await objects.workGroup(user), id: "welcome", ...firstPiece };
+  }, { note: "all topics of the group" }),
   row(PRODUCE, "POST /groups/{group}/job/signal", async (user) => {
     return { group: await objects.workGroup(user), id: "welcome", name: "go" };
   }, { note: "the topic of the job; also `consume` for the signal `trilog-wake`" }),
@@ -205,6 +207,7 @@ const wholePrefix = { note: "the whole prefix" };
 const fenced = { note: "`consume` for the key of a fence" };
 
 const storeRows: readonly Row[] = [
+  row("login", "GET /store"),
   row("consume kv:app/*", "GET /kv", prefix, wholePrefix),
   row("consume kv:app/mode", "GET /kv/{key}", entry),
   row("produce kv:app/mode", "PUT /kv/{key}", { ...entry, value: "on" }, fenced),
