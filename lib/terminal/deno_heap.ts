@@ -13,6 +13,7 @@
 
 import process from "node:process";
 import { emptyBufferPool } from "../base/encoding/buffer_pool.ts";
+import { allocatorTrimmer } from "../base/platform/deno_allocator.ts";
 import type { Clock, Timer } from "../base/time/clock.ts";
 import type { EventLoopDelay } from "../base/load/event_loop_delay.ts";
 import { every } from "../base/async/periodic.ts";
@@ -34,6 +35,8 @@ export interface Heap {
   collectAll(): void;
   /** Runs two full collections, and returns the free pages to the operating system. */
   shrink(): void;
+  /** Returns the pages of freed buffers to the operating system, without a collection. */
+  releaseBuffers(): void;
 }
 
 const MIB = 2 ** 20;
@@ -104,11 +107,10 @@ export function keepHeapSmall(
       usedBytes < maxHeapBytes
     );
     const shouldShrink = idleCollectionsSinceShrink >= SHRINK_RULE.collections &&
-      residentBytes - minResidentBytes > SHRINK_RULE.growthBytes &&
-      usedBytes < SHRINK_RULE.maxBytes;
+      residentBytes - minResidentBytes > SHRINK_RULE.growthBytes;
     if (!isDue && !shouldShrink) return;
     if (shouldShrink) {
-      heap.shrink();
+      returnPages(heap, usedBytes);
       idleCollectionsSinceShrink = 0;
       minResidentBytes = heap.residentBytes();
     } else heap.collectAll();
@@ -117,13 +119,23 @@ export function keepHeapSmall(
   });
 }
 
+/** Buffers lie outside the heap, so their pages are returned even if it is too large to shrink. */
+function returnPages(heap: Heap, usedBytes: number): void {
+  if (usedBytes < SHRINK_RULE.maxBytes) return heap.shrink();
+  if (FULL_COLLECTION_RULES.some(({ maxBytes }) => usedBytes < maxBytes)) heap.collectAll();
+  heap.releaseBuffers();
+}
+
 /**
  * Returns the heap of this process, or null if V8 was started without `--expose-gc`. The flag is
  * absent when trilog runs from source, and V8 then uses its small default young generation anyway.
+ * It must be called before the permission to load libraries is revoked.
  */
 export function denoHeap(): Heap | null {
   const { gc } = globalThis as { gc?: (options: object) => void };
-  return gc === undefined ? null : {
+  if (gc === undefined) return null;
+  const trimAllocator = allocatorTrimmer();
+  return {
     usedBytes: () => Deno.memoryUsage().heapUsed,
     residentBytes: () => Deno.memoryUsage().rss,
     work() {
@@ -138,6 +150,11 @@ export function denoHeap(): Heap | null {
     shrink() {
       emptyBufferPool();
       gc({ type: "major", flavor: "last-resort" });
+      trimAllocator();
+    },
+    releaseBuffers() {
+      emptyBufferPool();
+      trimAllocator();
     },
   };
 }

@@ -74,6 +74,7 @@ async function shrinkCounts(live: number, garbage: readonly number[]): Promise<n
     },
     collectAll: () => {},
     shrink: () => heap.shrinks += 1,
+    releaseBuffers: () => {},
   }, { isLate: false });
   const counts: number[] = [];
   for (heap.garbage of garbage) {
@@ -87,6 +88,24 @@ async function shrinkCounts(live: number, garbage: readonly number[]): Promise<n
 Deno.test("the heap is shrunk once after each burst that has enlarged the process, unless it is large", async () => {
   assertEquals(await shrinkCounts(28, [6, 1, 1, 6, 1]), [0, 1, 1, 1, 2]);
   assertEquals(await shrinkCounts(60, [6, 1]), [0, 0]);
+});
+
+Deno.test("the buffers of a burst are released once, also if the heap is too large to shrink", async () => {
+  for (const [live, expected] of [[50, ["collect", "release"]], [100, ["release"]]] as const) {
+    const [clock, calls] = [new VirtualClock(), [] as string[]];
+    const timer = keepHeapSmall(clock, {
+      usedBytes: () => live * MIB,
+      residentBytes: () => (clock.monotonicMs() < 5_000 ? 150 : 300) * MIB,
+      work: working(clock),
+      collectYoung: () => {},
+      collectAll: () => calls.push("collect"),
+      shrink: () => calls.push("shrink"),
+      releaseBuffers: () => calls.push("release"),
+    }, { isLate: false });
+    await clock.run(120_000);
+    timer.cancel();
+    assertEquals(calls, [...expected]);
+  }
 });
 
 /** Returns the kinds of pause of a growing process whose young collections find no garbage. */

@@ -12,11 +12,9 @@ import {
   MIN_BUDGET_BYTES,
 } from "../../base/load/memory_budget.ts";
 import { SYSTEM_HAS } from "../../base/platform/capabilities.ts";
-import { allocatorTrimmer } from "../../base/platform/deno_allocator.ts";
 import { roundedSize } from "../../base/text/units.ts";
 import { bodyRoom } from "../../broker/memory/body_room.ts";
 import type { MemoryOptions } from "../../broker/memory/broker_memory.ts";
-import type { RuntimeMemory } from "../../broker/memory/process_guard.ts";
 import { denoHeap } from "../../terminal/deno_heap.ts";
 
 /** From this budget on, a typical server reaches its fixed limits before it reaches a share. */
@@ -64,25 +62,12 @@ export function processMemory(
     const { rss, heapUsed, external } = Deno.memoryUsage();
     return { residentBytes: rss, allocatedBytes: heapUsed + external };
   };
-  const runtime = { usage, collector: collector() };
+  const runtime = { usage, collector: denoHeap() };
   return {
     memory: { budget, runtime },
     makeRoomForBody: bodyRoom(runtime, budget.bytes),
     // The largest request must always fit.
     maxClientBufferBytes: Math.max(budget.shareBytes("connections"), limits.httpMessagesBodyBytes),
-  };
-}
-
-function collector(): RuntimeMemory["collector"] {
-  const heap = denoHeap();
-  if (heap === null) return null;
-  const trimAllocator = allocatorTrimmer();
-  return {
-    ...heap,
-    shrink() {
-      heap.shrink();
-      trimAllocator();
-    },
   };
 }
 

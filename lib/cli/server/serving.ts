@@ -33,10 +33,10 @@ export async function serve(
 ): Promise<number> {
   const { promise: failed, reject: onFatal } = Promise.withResolvers<never>();
   setCrc32cFold(webAssemblyFold());
+  const heap = denoHeap();
   const server = await Promise.try(start, onFatal).catch(rethrowWithRemedy);
   printError(terminal, `listening on ${server.address}`);
   const ended = server.terminal === undefined ? failed : Promise.race([failed, server.terminal()]);
-  const heap = denoHeap();
   const collectionTimer = heap && keepHeapSmall(systemClock, heap, server.loopDelay);
   const status = await unlessAborted(ended, signal).finally(() => collectionTimer?.cancel());
   await server.stop();
