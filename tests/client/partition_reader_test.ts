@@ -150,3 +150,21 @@ Deno.test("a reader's signal ends its loop at the first message that it has not 
     assertEquals([abortAt, received, reader.offset], [abortAt, count, count]);
   }
 });
+
+Deno.test("a loop that is left early skips no message, unless its body has sought", async () => {
+  for (const [leave, expected] of [["break", 2], ["throw", 2], ["seek", 3]] as const) {
+    await using world = await filledWorld();
+    const reader = readerOf(world, { from: 0 });
+    const run = async () => {
+      for await (const { offset } of reader) {
+        if (offset < 1) continue;
+        if (leave === "throw") throw new Error("The body has failed");
+        if (leave === "seek") reader.seek(3);
+        break;
+      }
+    };
+    await world.settle(Promise.allSettled([run()]));
+    assertEquals([leave, reader.offset], [leave, expected]);
+    assertEquals((await world.settle(reader.next())).records[0].offset, expected);
+  }
+});

@@ -208,19 +208,23 @@ export class PartitionReader implements AsyncIterable<Message> {
         ? await this.recordsUnlessAborted(signal)
         : (await this.next()).records;
       const end = this.position;
-      for (const record of records) {
-        if (signal?.aborted) {
-          // A seek by the loop's body takes precedence.
-          if (this.position === end) this.seek(record.offset);
-          return;
+      let received = 0;
+      try {
+        for (const record of records) {
+          if (signal?.aborted) return;
+          received += 1;
+          yield messageOf(this.topic, this.partition, record);
+          stepsInSlice += 1;
+          if (stepsInSlice > FAST_LOOP_STEPS && stepsInSlice % STEPS_PER_CHECK !== 0) continue;
+          const turn = this.client.clock.yieldIfBusy?.();
+          if (!turn) continue;
+          await turn;
+          stepsInSlice = 0;
         }
-        yield messageOf(this.topic, this.partition, record);
-        stepsInSlice += 1;
-        if (stepsInSlice > FAST_LOOP_STEPS && stepsInSlice % STEPS_PER_CHECK !== 0) continue;
-        const turn = this.client.clock.yieldIfBusy?.();
-        if (!turn) continue;
-        await turn;
-        stepsInSlice = 0;
+      } finally {
+        // A loop that ends early must not skip the rest of its batch. A seek by its body takes
+        // precedence.
+        if (received < records.length && this.position === end) this.seek(records[received].offset);
       }
     }
   }
