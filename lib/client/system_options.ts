@@ -5,6 +5,7 @@ import process from "node:process";
 import { TrilogError } from "../base/errors.ts";
 import { TlsSockets } from "../consensus/net/tls/tls.ts";
 import { CLIENT_OPTIONS, type ClientOptions } from "./client_options.ts";
+import { addressesOption } from "./options.ts";
 
 const DEFAULT_BOOTSTRAP = "127.0.0.1:9001,127.0.0.1:9002,127.0.0.1:9003";
 /** The value of `TRILOG_TLS_CA` that selects the CAs which the runtime trusts. */
@@ -18,9 +19,20 @@ export function withEnvironment(options: Partial<ClientOptions>): ClientOptions 
   if (Object.keys(options).some((name) => !(name in CLIENT_OPTIONS))) {
     return options as ClientOptions;
   }
+  return { ...options, bootstrap: bootstrapOf(), ...trustOf(options), ...loginOf(options) };
+}
+
+function bootstrapOf(): string[] {
   const addresses = process.env.TRILOG_BOOTSTRAP || DEFAULT_BOOTSTRAP;
   const bootstrap = addresses.split(",").map((address) => address.trim());
-  return { ...options, bootstrap, ...trustOf(options), ...loginOf(options) };
+  try {
+    addressesOption("bootstrap", bootstrap);
+  } catch {
+    // The value is not quoted, because a URL may contain a password.
+    const reason = "expected HOST:PORT[,HOST:PORT...], such as 127.0.0.1:9001,127.0.0.1:9002";
+    throw new TrilogError("invalid_argument", `Cannot use TRILOG_BOOTSTRAP: ${reason}`);
+  }
+  return bootstrap;
 }
 
 function trustOf({ tlsCa }: Partial<ClientOptions>): Partial<ClientOptions> {

@@ -58,4 +58,8 @@ Deno.test("a variable that cannot be used is named, but its value is not shown",
   assertFalse(Deno.inspect(error).includes("s3cret"));
   assertThrows(() => optionsWith({ TOKEN_FILE: file("empty", "\n") }), TrilogError, "is empty");
   assertThrows(() => optionsWith({ USER: "ann" }), TrilogError, "TRILOG_PASSWORD_FILE");
+  for (const BOOTSTRAP of ["https://ann:s3cret@a:1", "a:1,s3cret"]) {
+    const refusal = assertThrows(() => optionsWith({ BOOTSTRAP }), TrilogError, "TRILOG_BOOTSTRAP");
+    assertFalse(Deno.inspect(refusal).includes("s3cret"));
+  }
 });
