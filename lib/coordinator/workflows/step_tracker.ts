@@ -242,7 +242,7 @@ export class StepTracker {
         round.changes.steps.add("writes", writeOf(one, origin, largeValue, round, this.options));
       }
       return () => {
-        this.values.onStored(request);
+        if (request.knowsLargeValues) this.values.onStored(request);
         return this.responseTo(request);
       };
     });
