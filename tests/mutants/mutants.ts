@@ -33,6 +33,7 @@ import { jobResultMutants } from "./job_results.ts";
 import { jobStepMutants } from "./job_steps.ts";
 import { creationRecordMutants } from "./creation_records.ts";
 import { journalMutants } from "./journal.ts";
+import { largeValueMutants } from "./large_values.ts";
 import { leakMutants } from "./leaks.ts";
 import { pythonMutants } from "./python.ts";
 import { lockMutants } from "./locks.ts";
@@ -119,6 +120,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...betweenFeatureMutants,
   ...foundByMixMutants,
   ...workflowVersionMutants,
+  ...largeValueMutants,
   ...jobHistoryMutants,
   ...loadControlMutants,
   ...failureDetectorMutants,

@@ -19,6 +19,7 @@ import { RELEASE, runAgent, type State } from "./handler.ts";
 import { type Agent, AgentLedger, type AgentPlan, AGENTS, type Settings } from "./ledger.ts";
 import { takeAsOldWorker } from "./old_worker.ts";
 import { unrestOf } from "./rest.ts";
+import { watchHolds } from "./rounds.ts";
 
 const OPTIONS = { retries: 1_000, backoffMs: 20, longestBackoffMs: 200, leaseMs: 4_000 };
 const NO_WARNINGS = { onWarning() {} };
@@ -49,6 +50,7 @@ export class RunningAgents implements RunningWorkload {
   }
 
   async setUp(): Promise<void> {
+    watchHolds(this.world);
     await this.open();
     const options = { concurrency: 4, stopOnSignal: false, onError() {} };
     for (let number = 1; number <= WORKERS; number += 1) {
