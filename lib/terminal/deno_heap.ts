@@ -74,6 +74,12 @@ const FULL_COLLECTION_RULES = [
  * keeps them, and V8 does not always release them later.
  */
 const SHRINK_RULE = { collections: 6, growthBytes: 16 * MIB, maxBytes: 40 * MIB };
+/**
+ * The conditions for returning the pages of freed buffers. That needs no collection, so neither a
+ * large heap nor the garbage of periodic scans prevents it. It is repeated, because V8 frees the last
+ * buffers of a burst some seconds later.
+ */
+const RELEASE_RULE = { intervals: 3, growthBytes: 16 * MIB, times: 5 };
 
 /** Under a quota, a saturated server stays below `IDLE_LIMITS`, and only `loopDelay` shows its load. */
 export function keepHeapSmall(
@@ -86,15 +92,18 @@ export function keepHeapSmall(
   let idleCollectionsSinceShrink = 0;
   let minResidentBytes = Infinity;
   let lastWork = heap.work();
+  const releaseBuffersIfDue = bufferReleaser(heap);
   return every(clock, COLLECT_INTERVAL_MS, () => {
     const beforeBytes = heap.usedBytes();
     heap.collectYoung();
     const usedBytes = heap.usedBytes();
     const work = heap.work();
-    const isIdle = !loopDelay.isLate && beforeBytes - usedBytes < IDLE_LIMITS.garbageBytes &&
+    const isQuiet = !loopDelay.isLate &&
       work.processorMs - lastWork.processorMs < IDLE_LIMITS.processorMs &&
       work.writtenBytes - lastWork.writtenBytes < IDLE_LIMITS.writtenBytes;
+    const isIdle = isQuiet && beforeBytes - usedBytes < IDLE_LIMITS.garbageBytes;
     lastWork = work;
+    releaseBuffersIfDue(isQuiet);
     idleCollections = isIdle ? idleCollections + 1 : 0;
     idleCollectionsSinceShrink = isIdle ? idleCollectionsSinceShrink + 1 : 0;
     const residentBytes = heap.residentBytes();
@@ -107,10 +116,11 @@ export function keepHeapSmall(
       usedBytes < maxHeapBytes
     );
     const shouldShrink = idleCollectionsSinceShrink >= SHRINK_RULE.collections &&
-      residentBytes - minResidentBytes > SHRINK_RULE.growthBytes;
+      residentBytes - minResidentBytes > SHRINK_RULE.growthBytes &&
+      usedBytes < SHRINK_RULE.maxBytes;
     if (!isDue && !shouldShrink) return;
     if (shouldShrink) {
-      returnPages(heap, usedBytes);
+      heap.shrink();
       idleCollectionsSinceShrink = 0;
       minResidentBytes = heap.residentBytes();
     } else heap.collectAll();
@@ -119,11 +129,20 @@ export function keepHeapSmall(
   });
 }
 
-/** Buffers lie outside the heap, so their pages are returned even if it is too large to shrink. */
-function returnPages(heap: Heap, usedBytes: number): void {
-  if (usedBytes < SHRINK_RULE.maxBytes) return heap.shrink();
-  if (FULL_COLLECTION_RULES.some(({ maxBytes }) => usedBytes < maxBytes)) heap.collectAll();
-  heap.releaseBuffers();
+/** Returns a function that must be told after each interval whether the server has done little. */
+function bufferReleaser(heap: Heap): (isQuiet: boolean) => void {
+  let [quietIntervals, dueReleases, minResidentBytes] = [0, 0, Infinity];
+  return (isQuiet) => {
+    const residentBytes = heap.residentBytes();
+    minResidentBytes = Math.min(minResidentBytes, residentBytes);
+    if (residentBytes - minResidentBytes > RELEASE_RULE.growthBytes) {
+      [dueReleases, minResidentBytes] = [RELEASE_RULE.times, residentBytes];
+    }
+    quietIntervals = isQuiet ? quietIntervals + 1 : 0;
+    if (dueReleases === 0 || quietIntervals < RELEASE_RULE.intervals) return;
+    heap.releaseBuffers();
+    [quietIntervals, dueReleases] = [0, dueReleases - 1];
+  };
 }
 
 /**

@@ -90,21 +90,22 @@ Deno.test("the heap is shrunk once after each burst that has enlarged the proces
   assertEquals(await shrinkCounts(60, [6, 1]), [0, 0]);
 });
 
-Deno.test("the buffers of a burst are released once, also if the heap is too large to shrink", async () => {
-  for (const [live, expected] of [[50, ["collect", "release"]], [100, ["release"]]] as const) {
-    const [clock, calls] = [new VirtualClock(), [] as string[]];
+Deno.test("the buffers of a burst are released, despite a large heap and periodic garbage", async () => {
+  for (const [shareOfCore, expected] of [[0.05, 5], [0.3, 0]]) {
+    const clock = new VirtualClock();
+    let [readings, releases] = [0, 0];
     const timer = keepHeapSmall(clock, {
-      usedBytes: () => live * MIB,
+      usedBytes: () => (readings++ % 2 === 0 ? 110 : 100) * MIB,
       residentBytes: () => (clock.monotonicMs() < 5_000 ? 150 : 300) * MIB,
-      work: working(clock),
+      work: working(clock, shareOfCore),
       collectYoung: () => {},
-      collectAll: () => calls.push("collect"),
-      shrink: () => calls.push("shrink"),
-      releaseBuffers: () => calls.push("release"),
+      collectAll: () => fail("a large heap was collected"),
+      shrink: () => fail("a large heap was shrunk"),
+      releaseBuffers: () => releases += 1,
     }, { isLate: false });
     await clock.run(120_000);
     timer.cancel();
-    assertEquals(calls, [...expected]);
+    assertEquals(releases, expected);
   }
 });
 
@@ -123,6 +124,7 @@ async function pauses(
     collectYoung: () => {},
     collectAll: () => kinds.add("collect"),
     shrink: () => kinds.add("shrink"),
+    releaseBuffers: () => {},
   }, { isLate });
   await clock.run(120_000);
   timer.cancel();
