@@ -131,6 +131,12 @@ export const BENCHMARKS: Scripts = {
     description: "measure memory during ten minutes of jobs with retries, dead jobs and killed " +
       "workers (--minutes N)",
   },
+  "large-values": {
+    script: "tools/bench/large_values.ts",
+    needsBinary: true,
+    description: "measure the memory and the disk space of 100 agents with 15 MB of values each " +
+      "(--minutes N)",
+  },
   history: {
     script: "tools/bench/history.ts",
     needsBinary: true,
