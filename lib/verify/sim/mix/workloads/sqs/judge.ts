@@ -277,7 +277,7 @@ export class SqsJudge {
     const fromMs = Math.max(startMs, sentMs);
     const latestMs = endMs - Number(details?.visibilityMs) + TOLERANCE_MS;
     return outcome === "done" && fromMs <= latestMs &&
-      this.world.history.faultsBetween(fromMs, latestMs).length > 0;
+      this.world.history.faultsBetween(fromMs, latestMs).some(({ kind }) => kind !== "account");
   }
 
   /** A revocation can refuse a waiting receive after the coordinator has given it a message. */
