@@ -95,7 +95,7 @@ export class LocalRecord {
       return `the steps of a job have at most ${groupedNumber(MAX_JOB_VALUES_BYTES)} bytes`;
     }
     const ownBytes = kind === "step" ? Math.min(bytes, MAX_UNMOVED_VALUE_BYTES) : bytes;
-    if (this.bytesWithout(name, MAX_UNMOVED_VALUE_BYTES) + ownBytes <= MAX_RECORD_BYTES) {
+    if (this.bytesWithout(name) + ownBytes <= MAX_RECORD_BYTES) {
       return null;
     }
     const limit = `at most ${groupedNumber(MAX_RECORD_BYTES)} bytes`;
@@ -105,21 +105,18 @@ export class LocalRecord {
   /** Counts the result or the error of a child, or returns false if a server would omit it. */
   reserveForChild(text: string): boolean {
     const bytes = utf8Length(text);
-    // A server moves the values of steps to the disk only once they have filled the record.
-    const isMoved = this.bytesWithout(null, Infinity) > MAX_RECORD_BYTES;
-    const usedBytes = this.bytesWithout(null, isMoved ? MAX_UNMOVED_VALUE_BYTES : Infinity);
-    const room = MAX_RECORD_BYTES * (1 - RESERVED_SHARE) - usedBytes;
+    const room = MAX_RECORD_BYTES * (1 - RESERVED_SHARE) - this.bytesWithout(null);
     if (bytes > Math.max(0, room)) return false;
     this.bytesOfChildren += bytes;
     return true;
   }
 
-  /** Returns the size of the record, in which the value of a step takes at most `maxStepBytes`. */
-  private bytesWithout(name: string | null, maxStepBytes: number): number {
+  /** Returns the size of the record, once a server has moved the values of its steps to the disk. */
+  private bytesWithout(name: string | null): number {
     let bytes = this.bytesOfChildren + this.lifetimeBytes;
     for (const [other, step] of this.ended) {
       if (other === name || step.kind === "children") continue;
-      bytes += step.kind === "step" ? Math.min(step.bytes, maxStepBytes) : step.bytes;
+      bytes += step.kind === "step" ? Math.min(step.bytes, MAX_UNMOVED_VALUE_BYTES) : step.bytes;
     }
     return bytes;
   }

@@ -105,15 +105,21 @@ export function recordDrop(context: StepContext, { child }: Pick<OutboxMessage, 
   updateChild(context, child.link, (entry) => ({ ...entry, ...unsent }));
 }
 
+export function hasRoomForEndings(
+  { limits }: StepState,
+  record: JobRecord,
+  bytes: number,
+): boolean {
+  return bytes === 0 || record.bytes + bytes <= limits.stepBytesPerJob * (1 - RESERVED_SHARE);
+}
+
 export function applyNotice(context: StepContext, { kind, link, child, ending }: Notice): void {
   if (kind === "cancel") return applyCancellation(context, link, child);
   if (kind === "check") return applyCheck(context, link, child);
   if (ending === null) return;
-  const maxBytes = context.state.limits.stepBytesPerJob * (1 - RESERVED_SHARE);
   updateChild(context, link, (entry, record) => {
     if (!acceptsEnding(entry, child)) return entry;
-    const fits = record.bytes + bytesOfEnding(ending) <= maxBytes ||
-      bytesOfEnding(ending) === 0;
+    const fits = hasRoomForEndings(context.state, record, bytesOfEnding(ending));
     const stored = fits ? ending : { ...ending, value: null, error: null, isOmitted: true };
     return { ...entry, offset: child.offset, ending: stored };
   });

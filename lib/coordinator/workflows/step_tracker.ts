@@ -276,12 +276,17 @@ export class StepTracker {
     return outcome;
   }
 
-  applyNotices(notices: readonly Notice[]): Promise<void> {
+  async applyNotices(notices: readonly Notice[]): Promise<void> {
     const bytes = notices.reduce((sum, notice) => sum + bytesOfNotice(notice), 0);
-    return this.writes.submit(bytes, ({ changes }) => {
-      for (const notice of notices) changes.steps.add("notices", notice);
-      return () => {};
-    });
+    for (;;) {
+      const crowded = await this.writes.submit(bytes, ({ changes: { steps } }) => {
+        const crowded = this.values.crowdedParents([...steps.encode()?.notices ?? [], ...notices]);
+        if (crowded.length === 0) { for (const notice of notices) steps.add("notices", notice); }
+        return () => crowded;
+      });
+      if (crowded.length === 0) return;
+      await this.values.moveValuesOf(crowded);
+    }
   }
 
   /** Returns the response to a request that must not be stored. Past a limit, its job becomes dead. */

@@ -15,6 +15,7 @@ const KEY_ONLY_TOKEN = "key-only";
 /** The token carries this option, because released workers ignore a header with a further field. */
 const REPAIRABLE_PREFIX = "repairable:";
 const PERMANENT_PREFIX = `${REPAIRABLE_PREFIX}permanent:`;
+const MOVES_VALUES_SUFFIX = ":moves";
 
 /** A job of a work group. It uses names, because a restore gives topics new numbers. */
 export const groupJob = t.record({
@@ -37,9 +38,16 @@ export type ParentLink = t.Decoded<typeof parentLink>;
 export function childTokenOf(
   randomId: string,
   call: { readonly repairable: boolean; readonly reportsPermanent: boolean },
+  movesValues = false,
 ): string {
-  if (call.reportsPermanent) return PERMANENT_PREFIX + randomId;
-  return call.repairable ? REPAIRABLE_PREFIX + randomId : randomId;
+  const id = movesValues ? randomId + MOVES_VALUES_SUFFIX : randomId;
+  if (call.reportsPermanent) return PERMANENT_PREFIX + id;
+  return call.repairable ? REPAIRABLE_PREFIX + id : id;
+}
+
+/** Returns whether the parent's values may go to the disk to make room for a call's outcomes. */
+export function movesValues({ token }: { readonly token: string | null }): boolean {
+  return token?.endsWith(MOVES_VALUES_SUFFIX) ?? false;
 }
 
 /** Returns whether a repairable child ends with a permanent failure all the same. */

@@ -46,6 +46,20 @@ Deno.test("a job within the limits of a record needs no value partition", () =>
     assertEquals(await job.result(), true);
   }));
 
+for (const pages of [2, 8, 10, 12]) {
+  Deno.test(`a parent with ${pages} pages of 50 KB receives the results of its children`, () =>
+    releaseScenario(async ({ world, orders, deploy }) => {
+      await deploy(1, async (job) => {
+        if (job.data > 0) return pageOf(job.data, 30_000);
+        for (let at = 0; at < pages; at += 1) await job.step(`${at}`, () => pageOf(at, 50_000));
+        const outcomes = await job.children("parts", [1, 2, 3].map((one) => orders.child(one)));
+        return outcomes.map(({ result }, at) => result === pageOf(at + 1, 30_000));
+      });
+      assertEquals(await (await orders.add(0)).result(), [true, true, true]);
+      assertEquals(valueLeaderOf(world, "orders") !== undefined, pages > 2);
+    }));
+}
+
 Deno.test("values that run in parallel, or fill the record before a cursor, still fit", () =>
   releaseScenario(async ({ orders, deploy }) => {
     await deploy(1, async (job) => {

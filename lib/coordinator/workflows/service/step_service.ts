@@ -54,6 +54,7 @@ import { messageWith, type SentMessages, stepsDisabledError } from "./sent_messa
 import { bytesOfValue, FIELD_BYTES, withSpace } from "./step_space.ts";
 import { signalJob } from "./signal_service.ts";
 import { type PlaceInRequest, RequestOrder } from "../request_order.ts";
+import { movableSteps } from "../values/value_moves.ts";
 import { versionCountsOf } from "../version_counts.ts";
 import { sentence, type Text } from "../../../base/text/sentence.ts";
 import { THIS_GROUP } from "../../../protocol/nouns.ts";
@@ -361,8 +362,10 @@ async function originOf(
     throw new TrilogError("offset_out_of_range", message);
   }
   const holdsKey = record.key !== null && (machine.group(group)?.settings.ordered ?? false);
+  const movesValues = request.knowsLargeValues &&
+    movableSteps(machine.records.get(owner.number, offset)).length > 0;
   return {
-    token: childTokenOf(client.newRequestId(), request),
+    token: childTokenOf(client.newRequestId(), request, movesValues),
     idempotencyKey: stepKeyOf(keyOfStoredJob(machine, owner, record), name),
     isUnderKey: holdsKey || (childHeaderIn(record.headers, group)?.isUnderKey ?? false),
   };

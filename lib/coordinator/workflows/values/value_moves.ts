@@ -37,19 +37,24 @@ export function movableSteps(record: JobRecord | undefined): StoredStep[] {
 export class ValueMoves {
   /** Why the last move has failed, or null if it has succeeded. */
   failure: TrilogError | null = null;
-  private readonly movingJobs = new Set<string>();
+  private readonly movingJobs = new Map<string, Promise<void>>();
 
   constructor(private readonly options: ValueMovesOptions) {}
 
-  /** Begins to move all movable values of a record, unless a move for its job is in progress. */
-  start(record: JobRecord): void {
+  /**
+   * Begins to move all movable values of a record, unless a move for its job is in progress. Resolves
+   * when that move has ended, even if it has failed.
+   */
+  start(record: JobRecord): Promise<void> {
     const job = `${record.sharePartition}/${record.offset}`;
-    if (this.movingJobs.has(job)) return;
-    this.movingJobs.add(job);
-    this.move(record).finally(() => this.movingJobs.delete(job)).then(() => {
-      this.failure = null;
-      this.options.onMoved(record);
-    }, (thrown) => this.failure = toTrilogError(thrown));
+    return this.movingJobs.getOrInsertComputed(
+      job,
+      () =>
+        this.move(record).finally(() => this.movingJobs.delete(job)).then(() => {
+          this.failure = null;
+          this.options.onMoved(record);
+        }, (thrown) => void (this.failure = toTrilogError(thrown))),
+    );
   }
 
   private async move(record: JobRecord): Promise<void> {

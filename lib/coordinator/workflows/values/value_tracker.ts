@@ -2,20 +2,28 @@
 
 import { LARGE_VALUES_LEVEL } from "../../../base/levels.ts";
 import { utf8Length } from "../../../base/encoding/bytes.ts";
-import type { StepRequest } from "../../../protocol/jobs/job_steps.ts";
+import type { Notice, StepRequest } from "../../../protocol/jobs/job_steps.ts";
 import {
   MAX_LARGE_VALUE_BYTES,
   MAX_UNMOVED_VALUE_BYTES,
   type ValueReference,
 } from "../../../protocol/jobs/large_values.ts";
+import { movesValues } from "../../../protocol/jobs/parent_link.ts";
 import type { ValueUpload } from "../../../protocol/jobs/value_pieces.ts";
 import type { Delivery } from "../../../protocol/jobs/work.ts";
-import type { ErrorCode } from "../../../base/errors.ts";
+import { type ErrorCode, TrilogError } from "../../../base/errors.ts";
 import type { Collaborator } from "../../jobs/life_cycle.ts";
 import { type CoordinatorLeadership, leaderLimitsOf } from "../../leadership.ts";
-import { bytesOfStepValues, type JobRecord, stepNamed } from "../job_record.ts";
+import { hasRoomForEndings } from "../children.ts";
+import {
+  bytesOfEnding,
+  bytesOfStepValues,
+  isOpen,
+  type JobRecord,
+  stepNamed,
+} from "../job_record.ts";
 import type { RoundWrites } from "../round_writes.ts";
-import { leasedJobOf } from "../step_context.ts";
+import { leasedJobOf, ownerOf } from "../step_context.ts";
 import type { ValueHolds } from "./value_holds.ts";
 import { movableSteps, ValueMoves } from "./value_moves.ts";
 import { ValueRestores } from "./value_restores.ts";
@@ -98,7 +106,7 @@ export class ValueTracker implements Collaborator {
   makeRoom(request: StepRequest): Deferral | null {
     const record = this.recordOf(request);
     if (movableSteps(record).length > 0) {
-      this.moves.start(record!);
+      void this.moves.start(record!);
       const { failure } = this.moves;
       return failure?.code === "disk_full"
         ? { code: "disk_full", reason: failure.message }
@@ -110,6 +118,30 @@ export class ValueTracker implements Collaborator {
       : null;
   }
 
+  /** Returns the parents that would omit an outcome of some notices, unless their values are moved. */
+  crowdedParents(notices: readonly Notice[]): JobRecord[] {
+    const { machine } = this.options;
+    const added = new Map<JobRecord, number>();
+    for (const { link, ending } of notices) {
+      const owner = movesValues(link) ? ownerOf(machine, link.parent) : undefined;
+      const record = owner && machine.records.get(owner.number, link.parent.offset);
+      if (!record?.steps.some((step) => step.token === link.token && isOpen(step))) continue;
+      added.set(record, (added.get(record) ?? 0) + bytesOfEnding(ending));
+    }
+    return [...added].filter(([record, bytes]) =>
+      this.isSupported && !hasRoomForEndings(machine, record, bytes) &&
+      movableSteps(record).length > 0
+    ).map(([record]) => record);
+  }
+
+  async moveValuesOf(parents: readonly JobRecord[]): Promise<void> {
+    await Promise.all(parents.map((record) => this.moves.start(record)));
+    const { failure } = this.moves;
+    if (failure === null) return;
+    const message = `Cannot make room for the outcomes of children: ${failure.message}`;
+    throw new TrilogError("unavailable", message, { cause: failure });
+  }
+
   /** Keeps the record of a job small once it has large values. A job without any stays as it is. */
   onStored(job: Omit<Delivery, "delivery">): void {
     if (!this.options.machine.records.of(job.sharePartition)?.largeValueJobs.has(job.offset)) {
@@ -118,7 +150,7 @@ export class ValueTracker implements Collaborator {
     const record = this.recordOf(job)!;
     const length = movableSteps(record).reduce((sum, { value }) => sum + value!.length, 0);
     if (length >= UNMOVED_SHARE * leaderLimitsOf(this.options).stepBytesPerJob) {
-      this.moves.start(record);
+      void this.moves.start(record);
     }
   }
 

@@ -326,10 +326,8 @@ def _held_error(message: str) -> TrilogError:
 
 
 def _size_in_record(sizes: Mapping[str, int], steps: set[str]) -> int:
-    """A server moves the values of steps to the disk once they have filled the record."""
-    if (size := sum(sizes.values())) <= _MAX_RECORD_BYTES:
-        return size
-    return size - sum(max(0, sizes[step] - _MAX_UNMOVED_BYTES) for step in steps)
+    """A server moves the values of steps to the disk when it needs their room."""
+    return sum(sizes.values()) - sum(max(0, sizes[step] - _MAX_UNMOVED_BYTES) for step in steps)
 
 
 def _size_of(value: object) -> int:
