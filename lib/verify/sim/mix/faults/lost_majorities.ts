@@ -27,6 +27,7 @@ import { type OpenLoss, recoverPartition } from "../operator/recovery.ts";
 import type { Setting } from "../plan.ts";
 import { sharedAction } from "../workload.ts";
 import type { MixWorld } from "../world.ts";
+import { readAllValues } from "./value_reads.ts";
 
 /** The interval at which a move is polled. It is shorter than any phase of a move. */
 const POLL_MS = 0.5;
@@ -310,6 +311,8 @@ const salvage = sharedAction({
     };
     const directory = directoryOf(machine, group)!;
     const { replicaId } = machine;
+    // The jobs are listed while their coordinator runs, and their requests arrive after the damage.
+    if (choice.holdsValues) readAllValues(world, partition);
     destroy(world, voters.filter((voter) => voter !== machine), group, forMs);
     killFor(world, machine, group, forMs);
     machine.corrupted.add(group);
