@@ -295,6 +295,9 @@ export const RECEIPTS_LEVEL = NINTH_LEVEL;
 /** Steps may return large values, which are stored in value partitions. */
 export const LARGE_VALUES_LEVEL = NINTH_LEVEL;
 
+/** The entries of a history that nobody reads are appended in larger batches. */
+export const DEFERRED_HISTORY_LEVEL = NINTH_LEVEL;
+
 /** The highest feature level that this build supports. */
 export const HIGHEST_LEVEL = 9;
 

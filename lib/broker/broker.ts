@@ -36,6 +36,7 @@ import { shareDiskMethod } from "../protocol/cluster/shared_disk.ts";
 import {
   type Assignments,
   COORDINATOR_TOPIC,
+  flushHistoryMethod,
   isStorePartition,
   isValuePartition,
   leadersMethod,
@@ -173,6 +174,8 @@ export class Broker {
       memory: this.memory,
       validations: newValidationMutex(),
       clusterLevel: () => this.knownLevel(),
+      flushHistory: (coordinator, topic) =>
+        this.coordinatorLink.call(coordinator, flushHistoryMethod, { topic }),
       coordinators: {
         prepare: () => this.coordinatorLink.prepare(),
         verifyPartition: (query) => verifyPartition(this.client, query),

@@ -30,6 +30,7 @@ import { BatchTickets } from "./produce/batch_tickets.ts";
 import { Trace } from "./monitoring/tracing.ts";
 import { type PartitionIdentity, ServedReplica } from "../partition/replica/served_replica.ts";
 import type { TableBytes } from "../base/load/memory_budget.ts";
+import { DeferredEntries } from "./fetch/deferred_entries.ts";
 
 /** The handler of a method that addresses one partition. */
 export type PartitionHandler<M> = (
@@ -89,6 +90,7 @@ export class ServedPartition extends ServedReplica {
   readonly producerOwners = new ProducerOwners(this);
   readonly largeBatches: LargeBatches;
   readonly firstBatches: FirstBatches;
+  readonly deferredEntries: DeferredEntries;
   private readonly firstOffset: number;
   private isAdvancing = false;
   /** The last term in which this replica has applied an entry as the leader, and when it first did. */
@@ -107,6 +109,7 @@ export class ServedPartition extends ServedReplica {
     this.batchTickets = new BatchTickets(this, clock);
     this.largeBatches = new LargeBatches(this, clock);
     this.firstBatches = new FirstBatches(this, clock);
+    this.deferredEntries = new DeferredEntries(this, clock);
     this.firstOffset = identity.firstOffset ?? 0;
     if (this.firstOffset > 0) replica.onApplied(() => this.advanceToFirstOffset());
     const storedIndex = replica.store.lastIndex();

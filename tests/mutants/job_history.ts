@@ -9,8 +9,8 @@ export const jobHistoryMutants: readonly Mutant[] = [
   {
     name: "refused-entries-count-as-copied",
     file: `${GROUPS}/history/history_writer.ts`,
-    find: "if (builder !== null) await this.transport.append(this.target, builder.finish());",
-    put: "if (builder) await this.transport.append(this.target, builder.finish()).catch(() => {});",
+    find: "builder.finish());\n    }\n  }",
+    put: "builder.finish()).catch(() => false);\n    }\n  }",
     breaks: "A job whose entry was refused has neither an entry nor a gap.",
     killers: [PLANS],
     filter: "refused-entries-count-as-copied",

@@ -100,6 +100,8 @@ export class FetchService {
     path?: ResponsePath,
   ): Promise<FetchResponse & { readonly isLarge: boolean }> {
     const { replica } = partition;
+    const flushing = partition.deferredEntries.beforeRead();
+    if (flushing !== null) await flushing;
     const needsBarrier = needsReadBarrier(partition, request.offset);
     if (needsBarrier || request.isolation === "linearizable") {
       await replica.readBarrier();

@@ -21,7 +21,18 @@ import { forwardedOffsets } from "../compat/offset_forwarding.ts";
 /** A search by timestamp reads the log in chunks of this size. */
 const SEARCH_BYTES = 1024 * 1024;
 
+/** Like {@link storedOffsets}, but the partition first receives the deferred entries of histories. */
 export async function listOffsets(
+  partition: ServedPartition,
+  request: RequestOf<typeof listOffsetsMethod>,
+  isolation?: Isolation,
+): Promise<ResponseOf<typeof listOffsetsMethod>> {
+  const flushing = request.at === "earliest" ? null : partition.deferredEntries.beforeRead();
+  if (flushing !== null) await flushing;
+  return await storedOffsets(partition, request, isolation);
+}
+
+export async function storedOffsets(
   partition: ServedPartition,
   request: RequestOf<typeof listOffsetsMethod>,
   isolation: Isolation = "committed",

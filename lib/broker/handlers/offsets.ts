@@ -14,7 +14,13 @@ import {
 } from "../../protocol/mod.ts";
 import { forwardedOffsets } from "../compat/offset_forwarding.ts";
 import { offsetsForMigration } from "../compat/offset_migration.ts";
-import { committedOffset, lastCompaction, listOffsets, lostOffsets } from "../fetch/offsets.ts";
+import {
+  committedOffset,
+  lastCompaction,
+  listOffsets,
+  lostOffsets,
+  storedOffsets,
+} from "../fetch/offsets.ts";
 import { logStartOf } from "../retention/log_starts.ts";
 import { ServedPartition } from "../served_partition.ts";
 import type { HandlerContext } from "./context.ts";
@@ -28,7 +34,7 @@ export function serveLogOffsets(context: HandlerContext): void {
   );
   serve(process.rpc, highWatermarkMethod, ({ raftGroupId, epoch }) => {
     const partition = replicas.requireReplica(raftGroupId, epoch, ServedPartition);
-    return listOffsets(partition, { raftGroupId, epoch, at: "latest", timeMs: 0 }, "all");
+    return storedOffsets(partition, { raftGroupId, epoch, at: "latest", timeMs: 0 }, "all");
   }, "peers");
   router.handle(lostOffsetsMethod, "inspect", lostOffsets);
   router.handle(compactedMethod, "consume", lastCompaction);

@@ -3,6 +3,7 @@
 import { CoordinatorPartition } from "../../coordinator/coordinator_partition.ts";
 import { serve } from "../../protocol/calls.ts";
 import {
+  appendHistoryMethod,
   appendOutboxMethod,
   appendTickMethod,
   appendUniqueMethod,
@@ -23,6 +24,17 @@ export function serveWrites(context: HandlerContext): void {
     call.received.discountStall(partition.leaderSinceMs);
     return metrics.recordProduce(request.batch, produce(partition, request, call));
   });
+  serve(process.rpc, appendHistoryMethod, async ({ coordinator, ...request }, call) => {
+    const partition = replicas.requireReplica(request.raftGroupId, request.epoch, ServedPartition);
+    // A history gives up its entries on a full disk, so it must not have many when that comes.
+    const mayDefer = partition.deferredEntries.permit(coordinator) && !partition.space.isShort();
+    call.received.discountStall(partition.leaderSinceMs);
+    await metrics.recordProduce(
+      request.batch,
+      produce(partition, { ...request, acks: "quorum" }, call),
+    );
+    return { mayDefer };
+  }, "peers");
   serve(process.rpc, appendOutboxMethod, (request) => {
     const partition = replicas.requireReplica(request.raftGroupId, request.epoch, ServedPartition);
     const response = appendOutbox(partition, coordinatorLink, request);

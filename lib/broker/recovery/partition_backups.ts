@@ -96,6 +96,8 @@ export class PartitionBackups {
     { backupId, pinMs }: RequestOf<typeof cutPartitionMethod>,
   ): Promise<PartitionCut> {
     partition.requireLeader("back up");
+    // A restore has no entries for the results that the backup finds uncopied.
+    await partition.deferredEntries.beforeRead();
     const { machine, replica } = partition;
     const isPinned = this.needsPin(partition) || partition.holdsIds();
     if (isPinned && !machine.backups.hasPin(backupId)) {

@@ -44,6 +44,7 @@ import { checkpointPolicyOf } from "../../coordinator/checkpoint_policy.ts";
 import type { BrokerMemory } from "../memory/broker_memory.ts";
 import { RaftGroupMemory } from "../memory/raft_group_memory.ts";
 import { referencesLength } from "../../base/encoding/history_references.ts";
+import { batchAt } from "../fetch/fetching.ts";
 
 export interface ReplicaStartOptions {
   readonly host: Host;
@@ -56,6 +57,8 @@ export interface ReplicaStartOptions {
   readonly assignments: Pick<LatestAssignments, "replica">;
   /** The transaction coordinators. If they are omitted, no partition supports transactions. */
   readonly coordinators?: Coordinators;
+  /** Asks a coordinator partition for the deferred entries of a history. Without it, none are deferred. */
+  readonly flushHistory?: (coordinator: number, topic: string) => Promise<unknown>;
   /** The users. If they are omitted, no producer has an owner. */
   readonly access?: Access;
   /** The key-value store. It is required if the store's partition is assigned to this broker. */
@@ -225,6 +228,14 @@ function startPartition(
       options.assignments.replica(manifest.raftGroupId)?.maxMessageBytes ?? null;
     partition.largeBatches.host = { raisedLimit, coordinators, validations };
   }
+  const { flushHistory } = options;
+  partition.deferredEntries.host = flushHistory === undefined ? null : {
+    flush: (coordinator) => flushHistory(coordinator, manifest.topic),
+    lastBatch: () =>
+      machine.endOffset > partition.startOffset
+        ? batchAt(partition, machine.endOffset - 1, "all")
+        : undefined,
+  };
   replica.onApplied(() => dropTrimmed(partition));
   // A new replica may catch up before the first retention check.
   const assigned = options.assignments.replica(manifest.raftGroupId);

@@ -50,6 +50,7 @@ export async function searchPartition(
   requireValid(partition, request);
   partition.requireLeader("search");
   partition.requireOpen("search");
+  await partition.deferredEntries.beforeRead();
   const { clock } = turns;
   const endMs = clock.monotonicMs() + MAX_DURATION_MS;
   // A deposed leader could lack the entries of results that the search takes as copied.

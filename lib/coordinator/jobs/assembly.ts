@@ -80,6 +80,7 @@ export abstract class CoordinatorAssembly<Options extends AssemblyOptions> {
   readonly recentRequests: RecentRequests;
   readonly changes = new GroupChanges({
     run: (command) => this.run(command),
+    prepare: (group, settings) => this.history.beforeChange(group, settings),
     endOfHold: (group) => this.early.endOfHold(group),
   });
   readonly registration: GroupRegistration;

@@ -9,6 +9,7 @@
 import { equalBytes } from "../../base/encoding/bytes.ts";
 import { KeyedMutex } from "../../base/async/keyed_mutex.ts";
 import { type CoordinatorCommand, encodeCommand } from "../commands.ts";
+import type { WorkSettings } from "../../protocol/jobs/work.ts";
 
 /** Throws unless the caller may make its change to the group as it is now. */
 export type Authorize = () => void;
@@ -18,6 +19,8 @@ export const BY_SERVER: Authorize = () => {};
 
 export interface GroupChangesOptions {
   readonly run: (command: CoordinatorCommand) => Promise<unknown>;
+  /** Resolves when a group's settings may be replaced by these. */
+  readonly prepare: (group: string, settings: WorkSettings) => Promise<void> | null;
   /** Returns a promise for the end of the time in which a group's settings must not change. */
   readonly endOfHold: (group: string) => Promise<void> | null;
 }
@@ -77,7 +80,12 @@ export class GroupChanges {
     if (encoded && last && last.lastCall >= call && equalBytes(last.encoded, encoded)) return;
     this.committed.delete(group);
     const lastCall = this.callCount;
-    for (const command of commands) await this.options.run(command);
+    for (const command of commands) {
+      const preparing = command.kind === "set_group" &&
+        this.options.prepare(group, command.settings);
+      if (preparing) await preparing;
+      await this.options.run(command);
+    }
     if (encoded !== null) this.committed.set(group, { encoded, lastCall });
   }
 }

@@ -32,6 +32,7 @@ export function coordinatorFamilies(
         evictionCause: work.results.evictionCauseOf(group.name),
         results: coordinatorPartition.machine.results.of(group.name),
         historyFailure: work.history.failureOf(group.name),
+        isHistoryDeferred: work.history.isDeferred(group.name),
         // Without a scan, which requires feature level 3, the counts omit most ready jobs.
         isScanned: coordinatorPartition.replica.level >= JOB_SCAN_LEVEL,
       }))

@@ -214,7 +214,7 @@ export class Leaderships {
       leaderLimits: limits,
       refreshLimits: refresh,
       messages,
-      historyTransport: historyTransport(this.options.client, messages),
+      historyTransport: historyTransport(client, messages, coordinatorPartition),
       transport: outboxTransport(this.options.client, coordinatorPartition),
       valueTransport: valueTransport(client, coordinatorPartition),
       valueHolds: coordinatorPartition.valueHolds,

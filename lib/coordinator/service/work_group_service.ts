@@ -17,6 +17,7 @@ import {
   deleteWorkMethod,
   describeWorkMethod,
   flushDeadLettersMethod,
+  flushHistoryMethod,
   identifiedWorkMethod,
   jobCountsMethod,
   listJobCountsMethod,
@@ -64,6 +65,10 @@ export class WorkGroupService {
     this.serveWork();
     this.serveJobCounts();
     this.serveWorkPositions();
+    this.options.handle(flushHistoryMethod, async (partition, { topic }) => {
+      await (await this.options.coordinatorOf(partition)).history.flushForReader(topic);
+      return {};
+    }, "peers");
     this.handleGroup(saveJobsMethod, ({ partition, call }, request) => {
       const page = jobsPage(partition, request);
       for (const omitted of omissionsOf(partition, request, page, call)) {

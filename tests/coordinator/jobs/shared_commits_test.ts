@@ -52,6 +52,7 @@ Deno.test("only equal settings share an entry, and only one that follows their c
     ]);
   let lateCall;
   const changes = new GroupChanges({
+    prepare: () => null,
     endOfHold: () => null,
     run({ settings }) {
       if (written.push(settings.retries) === 3) lateCall = call(1);

@@ -111,6 +111,7 @@ const NOT_REPLAYED: Readonly<Record<string, string>> = {
   "broker.offer_users": "it is sent only in a cluster with users",
   "manager.offer_users": "it is sent only in a cluster with users",
   "broker.share_disk": "it is sent only between the cores of a server",
+  "broker.append_history": "its copy is appended, and the search's tests show that readers skip it",
   "broker.release": "it is sent only to rebuild a damaged replica",
   "broker.restore": "only the restores of earlier releases send it",
   "group.commands": "only the clients of a bank or a separate store send it",

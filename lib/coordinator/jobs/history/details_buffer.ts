@@ -44,6 +44,10 @@ export class DetailsPool {
 
   constructor(private readonly maxBytes: number = MAX_DETAILS_BYTES) {}
 
+  get usedShare(): number {
+    return this.bytes / this.maxBytes;
+  }
+
   add(item: Item): void {
     this.items.add(item);
     this.bytes += item.bytes;
@@ -71,7 +75,7 @@ export class DetailsPool {
 export class DetailsBuffer {
   private readonly groups = new Map<string, GroupDetails>();
 
-  constructor(private readonly pool: DetailsPool = new DetailsPool()) {}
+  constructor(readonly pool: DetailsPool = new DetailsPool()) {}
 
   get bytes(): number {
     return this.groups.values().reduce((sum, { bytes }) => sum + bytes, 0);

@@ -8,7 +8,7 @@ import { logFailure } from "../../../base/logging/failure_log.ts";
 import { cachedByVersion } from "../../../base/collections/cached.ts";
 import { sleep } from "../../../base/time/clock.ts";
 import { type ErrorCode, toTrilogError } from "../../../base/errors.ts";
-import { unwrapDiskFull } from "../../../base/async/retry.ts";
+import { resolvesWithin, unwrapDiskFull } from "../../../base/async/retry.ts";
 import type { LogMs } from "../../../base/time/time_kinds.ts";
 import type { BatchRecord } from "../../../protocol/batch/batch_reader.ts";
 import {
@@ -27,6 +27,9 @@ import { entryFor, type FinishedJob, hasRun, needsMessage } from "./history_entr
 import { type HistoryTransport, HistoryWriter, withoutRetries } from "./history_writer.ts";
 import { readMessages } from "./message_reads.ts";
 import { MIN_CHECK_INTERVAL_MS } from "../check_timer.ts";
+import { MAX_HISTORY_DEFERRAL_MS } from "../../../protocol/jobs/history_appends.ts";
+import { hasRoomToDefer, type TableUsage } from "./deferral.ts";
+import type { WorkSettings } from "../../../protocol/jobs/work.ts";
 
 export interface HistoryCopierOptions extends
   Pick<
@@ -49,6 +52,10 @@ interface Copying {
   pass: Promise<void> | null;
   /** The monotonic time before which no pass begins. */
   nextPassMs: number;
+  /** The monotonic time until which a few results may wait, or null if the next pass is not deferred. */
+  deferredUntilMs: number | null;
+  /** Whether a reader has asked for the entries since the present pass began. */
+  isRequested: boolean;
   /** The number of results in the next pass. It adapts to the size of their messages. */
   passLength: number;
   failure: HistoryFailure | null;
@@ -77,6 +84,10 @@ export class HistoryCopier {
     () => this.options.machine.revision,
     () => this.options.machine.results.withUnfinishedHistories(),
   );
+  private readonly resultsBytes = cachedByVersion(
+    () => this.options.machine.revision,
+    () => this.options.machine.results.bytes,
+  );
 
   constructor(private readonly options: HistoryCopierOptions) {}
 
@@ -86,7 +97,7 @@ export class HistoryCopier {
     const nowMs = clock.monotonicMs();
     const due = this.unfinished()
       .map(([name, results]) => ({ name, results, copying: this.copyingOf(results) }))
-      .filter(({ copying }) => copying.pass === null && copying.nextPassMs <= nowMs)
+      .filter(({ results, copying }) => copying.pass === null && this.dueMsOf(results) <= nowMs)
       .sort((left, right) => left.copying.nextPassMs - right.copying.nextPassMs);
     for (const { name, results, copying } of due) {
       const weight = Number(copying.failure === null);
@@ -103,7 +114,7 @@ export class HistoryCopier {
   dueInMs(nowMs: number): number {
     let dueMs = Infinity;
     for (const [, results] of this.unfinished()) {
-      dueMs = Math.min(dueMs, this.copyingOf(results).nextPassMs);
+      dueMs = Math.min(dueMs, this.dueMsOf(results));
     }
     return Math.max(MIN_CHECK_INTERVAL_MS, dueMs - nowMs);
   }
@@ -124,10 +135,48 @@ export class HistoryCopier {
         (results.oldestUncopied?.sequence ?? end) < end && !this.copyingOf(results).failure
       );
       if (behind.length === 0) return;
-      for (const { results } of behind) this.copyingOf(results).nextPassMs = 0;
+      const copyings = behind.map(({ results }) => this.copyingOf(results));
+      for (const copying of copyings) {
+        copying.nextPassMs = 0;
+        copying.deferredUntilMs &&= 0;
+      }
       this.check();
-      await sleep(clock, FLUSH_POLL_MS);
+      const pass = copyings.find(({ pass }) => pass !== null)?.pass;
+      await (pass ? resolvesWithin(clock, FLUSH_POLL_MS, pass) : sleep(clock, FLUSH_POLL_MS));
     }
+  }
+
+  /** Like {@link flush}, but only for the entries that are deferred. The others are on their way. */
+  flushDeferred(groups: readonly string[]): Promise<void> {
+    return this.flush(groups.filter((group) => this.isDeferred(group)));
+  }
+
+  /** Ends the deferrals for a topic, whose leader has withdrawn its permission because of a reader. */
+  flushForReader(topic: string): Promise<void> {
+    const { machine } = this.options;
+    const groups = machine.allGroups().filter(({ settings }) => settings.history?.topic === topic)
+      .map(({ name }) => name).toArray();
+    const flushed = this.flushDeferred(groups);
+    for (const results of groups.flatMap((group) => machine.results.of(group) ?? [])) {
+      const copying = this.copyingOf(results);
+      copying.deferredUntilMs &&= 0;
+      copying.isRequested = true;
+    }
+    return flushed;
+  }
+
+  /** The deferred entries belong to the history as it was when their jobs finished. */
+  beforeChange(group: string, { history }: WorkSettings): Promise<void> | null {
+    const before = this.options.machine.group(group)?.settings.history;
+    if (!before || (before.topic === history?.topic && before.inputs === history.inputs)) {
+      return null;
+    }
+    return this.flushForReader(before.topic);
+  }
+
+  isDeferred(group: string): boolean {
+    const results = this.options.machine.results.of(group);
+    return results !== undefined && this.copyingOf(results).deferredUntilMs !== null;
   }
 
   /** Returns why the last pass of a group has failed, or null if it has not. */
@@ -136,10 +185,23 @@ export class HistoryCopier {
     return results?.hasUnfinishedHistory ? this.copyingOf(results).failure : null;
   }
 
+  private usage(): TableUsage {
+    const resultsShare = this.resultsBytes() / leaderLimitsOf(this.options).resultsBytes;
+    return { resultsShare, detailsShare: this.options.machine.details.pool.usedShare };
+  }
+
+  private dueMsOf(results: GroupResults): number {
+    const { nextPassMs, deferredUntilMs } = this.copyingOf(results);
+    const mayWait = deferredUntilMs !== null && hasRoomToDefer(results, this.usage());
+    return mayWait ? Math.max(nextPassMs, deferredUntilMs) : nextPassMs;
+  }
+
   private copyingOf(results: GroupResults): Copying {
     return this.copyings.getOrInsertComputed(results, () => ({
       pass: null,
       nextPassMs: 0,
+      deferredUntilMs: null,
+      isRequested: false,
       passLength: PASS_LENGTH.first,
       failure: null,
       isWarned: false,
@@ -150,15 +212,20 @@ export class HistoryCopier {
     const { clock, logger } = this.options;
     const startMs = clock.monotonicMs();
     const end = results.nextSequence;
+    copying.isRequested = false;
     try {
-      const hasMore = await this.copyNext(group, results, copying);
+      const { hasMore, mayDefer } = await this.copyNext(group, results, copying);
       Object.assign(copying, { failure: null, isWarned: false });
+      // A reader that has come during the pass may have withdrawn the permission of its append.
+      const isDeferred = mayDefer && !hasMore && !copying.isRequested;
+      copying.deferredUntilMs = isDeferred ? startMs + MAX_HISTORY_DEFERRAL_MS : null;
       copying.nextPassMs = hasMore ? clock.monotonicMs() : startMs + PASS_INTERVAL_MS;
     } catch (thrown) {
       const { code, message: reason } = unwrapDiskFull(toTrilogError(thrown));
       const sinceMs = copying.failure?.sinceMs ?? startMs;
       const failingMs = clock.monotonicMs() - sinceMs;
       copying.failure = { code, sinceMs };
+      copying.deferredUntilMs = null;
       const maxDelayMs = code === "disk_full" ? MAX_FULL_DISK_DELAY_MS : MAX_RETRY_DELAY_MS;
       copying.nextPassMs = clock.monotonicMs() +
         Math.min(maxDelayMs, Math.max(PASS_INTERVAL_MS, failingMs / 4));
@@ -173,7 +240,7 @@ export class HistoryCopier {
     }
   }
 
-  /** Copies the next results and the unwritten gap. Returns whether it has left results behind. */
+  /** Copies the next results and the unwritten gap. `hasMore` says whether it has left results behind. */
   private async copyNext(group: WorkGroup, results: GroupResults, copying: Copying) {
     const { machine, messages, historyTransport, time, logTimeMs } = this.options;
     const { topic, inputs } = group.settings.history!;
@@ -205,7 +272,10 @@ export class HistoryCopier {
     if (gap !== null || found.length > 0) {
       await this.advance(results, { kind: "advance_history", group: group.name, next, gap });
     }
-    return found.length < uncopied.length;
+    const topics = new Set(group.sharePartitions.values().map(({ topic }) => topic));
+    const mayDefer = writer.mayDefer &&
+      (await Promise.all([...topics].map(historyTransport.keepsMessages))).every(Boolean);
+    return { hasMore: found.length < uncopied.length, mayDefer };
   }
 
   /**

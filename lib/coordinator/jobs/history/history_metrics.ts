@@ -14,15 +14,20 @@ export function historyFamilies(
     readonly logTimeMs: LogMs;
     readonly results: GroupResults | undefined;
     readonly historyFailure: HistoryFailure | null;
+    readonly isHistoryDeferred: boolean;
   }[],
   nowMs: number,
 ): MetricFamily[] {
   const collector = new MetricCollector();
   const withHistories = groups.filter(({ results }) => results?.cursor).slice(0, MAX_QUEUES);
-  for (const { group: { name, settings }, logTimeMs, results, historyFailure } of withHistories) {
+  for (
+    const { group: { name, settings }, logTimeMs, results, historyFailure, isHistoryDeferred }
+      of withHistories
+  ) {
     const { skippedJobs, lastLoss } = results!.cursor!;
     const secondsSince = (timeMs = logTimeMs) => Math.max(0, logTimeMs - timeMs) / 1_000;
-    const lagSeconds = secondsSince(results!.oldestUncopied?.endedAtMs);
+    // No reader can notice that entries are deferred.
+    const lagSeconds = isHistoryDeferred ? 0 : secondsSince(results!.oldestUncopied?.endedAtMs);
     collector.add("trilog_jobs_history_lag_seconds", [name], lagSeconds);
     collector.add("trilog_jobs_history_skipped_total", [name], skippedJobs);
     if (lastLoss !== null) {

@@ -2,11 +2,17 @@
 
 import { toTrilogError } from "../../../base/errors.ts";
 import { type Client, REQUEST_TIMEOUT_MS } from "../../../client/client.ts";
-import { produceMethod } from "../../../protocol/mod.ts";
+import { appendHistoryMethod, produceMethod } from "../../../protocol/mod.ts";
 import type { HistoryTransport } from "./history_writer.ts";
 import { endOf, type MessageSource } from "../message_source.ts";
+import { DEFERRED_HISTORY_LEVEL } from "../../../base/levels.ts";
+import type { CoordinatorPartition } from "../../coordinator_partition.ts";
 
-export function historyTransport(client: Client, messages: MessageSource): HistoryTransport {
+export function historyTransport(
+  client: Client,
+  messages: MessageSource,
+  { partition: coordinator, replica }: CoordinatorPartition,
+): HistoryTransport {
   return {
     partitions: (topic) => messages.partitions(topic),
     async isDeleted(topic) {
@@ -16,9 +22,25 @@ export function historyTransport(client: Client, messages: MessageSource): Histo
     },
     async append({ topic, partition, raftGroupId }, batch, isSingleAttempt) {
       const bounds = { deadlineMs: REQUEST_TIMEOUT_MS, pin: { raftGroupId }, isSingleAttempt };
+      if (replica.level >= DEFERRED_HISTORY_LEVEL) {
+        const request = { batch, coordinator };
+        return (await client.partitionRequest(
+          topic,
+          partition,
+          appendHistoryMethod,
+          request,
+          bounds,
+        )).mayDefer;
+      }
       const request = { batch, acks: "quorum" } as const;
       await client.partitionRequest(topic, partition, produceMethod, request, bounds);
+      return false;
     },
+    keepsMessages: (topic) =>
+      client.recentTopic(topic).then(
+        ({ settings }) => settings.retentionMs + settings.retentionBytes === 0,
+        () => false,
+      ),
     async *tail(target, count) {
       const end = await messages.offset(target, "latest");
       for (let offset = Math.max(0, end - count); offset < end;) {

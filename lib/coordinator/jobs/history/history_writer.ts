@@ -18,7 +18,10 @@ export interface HistoryTransport {
   partitions(topic: string): Promise<readonly PartitionRef[]>;
   /** Returns whether the latest metadata lacks a topic. */
   isDeleted(topic: string): Promise<boolean>;
-  append(target: PartitionRef, batch: Uint8Array, isSingleAttempt?: true): Promise<void>;
+  /** Returns whether the partition permits the next entries to be deferred. */
+  append(target: PartitionRef, batch: Uint8Array, isSingleAttempt?: true): Promise<boolean>;
+  /** Returns whether a topic has no limit that could delete the message of a finished job. */
+  keepsMessages(topic: string): Promise<boolean>;
   /** Yields the last `count` messages of a partition, oldest first. */
   tail(target: PartitionRef, count: number): AsyncIterable<BatchRecord>;
 }
@@ -30,6 +33,9 @@ const INITIAL_BATCH_BYTES = 16 * 1024;
 const SEARCHED_MESSAGES = 100;
 
 export class HistoryWriter {
+  /** What the last append has returned. */
+  mayDefer = false;
+
   private constructor(
     private readonly transport: HistoryTransport,
     private readonly target: PartitionRef,
@@ -53,10 +59,12 @@ export class HistoryWriter {
       builder ??= new BatchBuilder(INITIAL_BATCH_BYTES);
       builder.add(key, value, timestampMs, headers);
       if (builder.sizeBytes < BATCH_BYTES) continue;
-      await this.transport.append(this.target, builder.finish());
+      this.mayDefer = await this.transport.append(this.target, builder.finish());
       builder = null;
     }
-    if (builder !== null) await this.transport.append(this.target, builder.finish());
+    if (builder !== null) {
+      this.mayDefer = await this.transport.append(this.target, builder.finish());
+    }
   }
 
   /**

@@ -57,6 +57,7 @@ export function serveSearch(options: JobServiceOptions): void {
       visible().map(({ name }) => name),
       (topic) => options.access.allows(call.principal, "consume", topic),
     );
+    await coordinator.history.flushDeferred(visible().map(({ name }) => name));
     // A deposed leader could take a finished job for an unfinished one, which would then be listed twice.
     await coordinator.confirmLeadership();
     const callOf = (name: string) => new GroupCall(options, partition, coordinator, name, call);

@@ -237,7 +237,9 @@ class PartitionOpener {
 }
 
 function barrierFor(partition: ServedPartition, offset: number): Promise<unknown> | null {
-  return needsReadBarrier(partition, offset) ? partition.replica.readBarrier() : null;
+  const barrier = needsReadBarrier(partition, offset) ? partition.replica.readBarrier() : null;
+  const flushing = partition.deferredEntries.beforeRead();
+  return flushing === null ? barrier : Promise.all([barrier, flushing]);
 }
 
 function topicResponse(

@@ -544,6 +544,8 @@ const jobIdAndScheduleRows: readonly Row[] = [
   internal(protocol.appendChunksMethod.name),
   internal(protocol.fetchChunksMethod.name),
   internal(protocol.createValuePartitionsMethod.name),
+  internal(protocol.appendHistoryMethod.name),
+  internal(protocol.flushHistoryMethod.name),
   internal(protocol.deliverNoticesMethod.name),
   internal(protocol.childStatesMethod.name),
   internal(protocol.highWatermarkMethod.name),
