@@ -16,11 +16,13 @@ import type { ServedPartition } from "../served_partition.ts";
  */
 export function addUnclaimedGauges(
   gauges: MetricCollector,
-  { machine, isUntilDone }: ServedPartition,
+  { machine, isUntilDone, holdsValues }: ServedPartition,
   { groups, consumers, work, isComplete = false }: OffsetMetrics,
   labels: readonly [topic: string, partition: string],
   ageMs: (offset: number) => number | null,
 ): void {
+  // The messages of a value partition are not jobs, and no group ever reads them.
+  if (holdsValues) return;
   if (!isUntilDone() || !isComplete || groups.length + consumers.length + work.length > 0) return;
   const messages = machine.messagesFrom(machine.startOffset);
   if (messages === 0) return;

@@ -9,6 +9,7 @@ import { SECOND_LEVEL } from "../../../lib/base/levels.ts";
 import { labelOf } from "../../../lib/base/metrics.ts";
 import { readContacts, readStatus } from "../../../lib/monitor/explain/collect_evidence.ts";
 import { evidenceOf, type Finding } from "../../../lib/monitor/explain/evidence.ts";
+import { explainCluster } from "../../../lib/monitor/explain/cluster.ts";
 import { explainJobs } from "../../../lib/monitor/explain/findings/job_findings.ts";
 import { allJobReports } from "../../../lib/monitor/explain/reports/job_reports.ts";
 import { coordinatorPartitionOf } from "../../../lib/client/connection/coordinators.ts";
@@ -42,11 +43,11 @@ async function runJob(world: World, outcome: "done" | "reject" | "retry", ordere
   await world.settle(worker.stop());
 }
 
-async function findings(world: World): Promise<Finding[]> {
+async function findings(world: World, explain = explainJobs): Promise<Finding[]> {
   const { client } = world;
   const [status] = await world.settle(readStatus(client.managers.request.bind(client.managers)));
   const contacts = await world.settle(readContacts(status, client.askServer.bind(client), 5_000));
-  return explainJobs(evidenceOf(status, { contacts, jobs: allJobReports(contacts.values()) }));
+  return explain(evidenceOf(status, { contacts, jobs: allJobReports(contacts.values()) }));
 }
 
 async function texts(world: World): Promise<string[]> {
@@ -135,6 +136,23 @@ Deno.test("jobs without a group, and then without a worker, are reported until t
   const worker = world.client.work("jobs", { group: "g" });
   for (const _ of [1, 2, 3]) await world.settle((await world.settle(worker.next()))!.done());
   assertEquals(await texts(world), []);
+});
+
+Deno.test("the large values of a waiting job cause no finding", async () => {
+  const world = await queue(8);
+  const agents = world.client.workflow("agents", { version: 1 });
+  agents.process(async (job) => {
+    await job.step("page", () => "x".repeat(job.data));
+    await job.waitFor("go");
+  });
+  const textsWith = async (bytes: number) => {
+    await world.settle(agents.add(bytes));
+    await world.cluster.run(70_000);
+    const all = [...await findings(world), ...await findings(world, explainCluster)];
+    return all.map(({ text }) => text);
+  };
+  assertEquals(await textsWith(1), await textsWith(300_000));
+  assertEquals((await metrics(world)).without_group, undefined);
 });
 
 Deno.test("a topic is not said to lack a group while a coordinator does not respond", async () => {
