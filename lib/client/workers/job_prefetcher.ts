@@ -715,7 +715,7 @@ export class JobPrefetcher {
     if (response.warning) this.logWarning(response.warning);
     this.isConnected = true;
     this.leaseMs = leaseMs;
-    this.steps.adoptLease(leaseMs);
+    this.steps.adoptLimits(leaseMs, timeoutMs);
     this.storesLargeValues = response.storesLargeValues;
     this.timeoutMs = timeoutMs;
     this.mayPrefetch = mayPrefetch;

@@ -1,7 +1,9 @@
 /** A worker reads the large values of its jobs, and stores their steps, through this class. */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
+import { every } from "../../base/async/periodic.ts";
 import { toTrilogError } from "../../base/errors.ts";
-import type { StepRequest, StepResponse, WorkJob } from "../../protocol/mod.ts";
+import type { Delivery, StepRequest, StepResponse, WorkJob } from "../../protocol/mod.ts";
 import { FENCED, StepSender } from "../workflows/step_sender.ts";
 import {
   lostValueError,
@@ -15,24 +17,29 @@ import type { WorkAccess } from "./work_options.ts";
 /** A lease is renewed after a third of its time, so a piece that takes this share never ends it. */
 const PIECE_SHARE_OF_LEASE = 1 / 8;
 const MAX_PIECE_MS = 1_000;
+const RESTARTS_PER_TIMEOUT = 4;
+const MAX_RESTART_INTERVAL_MS = 60_000;
 
 export class WorkerSteps {
   private readonly sender: StepSender;
   private readonly transfers: ValueTransfers;
   /** The jobs of which a request has failed, so that a repeated step may find another value stored. */
   private readonly jobsInDoubt = new WeakSet<Job>();
+  private timeoutMs = 0;
 
   constructor(private readonly access: WorkAccess, group: string) {
     this.sender = new StepSender(access, group);
     this.transfers = new ValueTransfers(access, group);
   }
 
-  adoptLease(leaseMs: number): void {
+  adoptLimits(leaseMs: number, timeoutMs: number): void {
+    this.timeoutMs = timeoutMs;
     this.transfers.pieceMs = Math.min(MAX_PIECE_MS, PIECE_SHARE_OF_LEASE * leaseMs);
   }
 
   readValues(delivered: WorkJob, isAbandoned: () => boolean): Promise<ReadValues> {
-    return this.transfers.read({ job: delivered, isAbandoned }, delivered.largeValues!);
+    const read = () => this.transfers.read({ job: delivered, isAbandoned }, delivered.largeValues!);
+    return this.withoutTimeout(delivered, null, read);
   }
 
   /** Resolves with the coordinator's response, whose `value` is the stored one even if it is large. */
@@ -58,9 +65,38 @@ export class WorkerSteps {
   }
 
   private upload(request: StepRequest, job: Job, isAbandoned: () => boolean) {
-    // The step has finished its work, so a slow link must not make it time out.
-    const onPiece = () => request.restartsTimeout && job.timeout?.restart();
-    const owner = { job: request, isAbandoned, onPiece };
-    return this.transfers.uploaded(owner, request, this.access.newRequestId());
+    const upload = () =>
+      this.transfers.uploaded({ job: request, isAbandoned }, request, this.access.newRequestId());
+    return request.restartsTimeout ? this.withoutTimeout(request, job, upload) : upload();
+  }
+
+  /**
+   * Keeps a job from timing out during a transfer, which is no work of its handler. The pieces alone
+   * would not do that, because they may wait long for their turns, or for the end of an outage.
+   */
+  private async withoutTimeout<Result>(
+    delivery: Delivery,
+    job: Job | null,
+    transfer: () => Promise<Result>,
+  ): Promise<Result> {
+    if (this.timeoutMs === 0) return await transfer();
+    let isRestarting = false;
+    const restart = () => {
+      job?.timeout?.restart();
+      if (isRestarting) return;
+      isRestarting = true;
+      void this.transfers.restartTimeout(delivery)
+        .catch(ignoreBecause("the transfer meets the same error"))
+        .finally(() => isRestarting = false);
+    };
+    const intervalMs = Math.min(this.timeoutMs / RESTARTS_PER_TIMEOUT, MAX_RESTART_INTERVAL_MS);
+    const timer = every(this.access.clock, Math.ceil(intervalMs), restart);
+    // A step may have used most of its time.
+    if (job !== null) restart();
+    try {
+      return await transfer();
+    } finally {
+      timer.cancel();
+    }
   }
 }

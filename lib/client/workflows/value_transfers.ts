@@ -35,7 +35,6 @@ export interface TransferredJob {
   readonly job: Delivery | PinnedAddress;
   /** With this function, a request is repeated during an outage until it returns true. */
   readonly isAbandoned?: () => boolean;
-  readonly onPiece?: () => void;
 }
 
 /** The JSON text of the values that were read, by the names of their steps. */
@@ -152,16 +151,21 @@ export class ValueTransfers {
     return { texts, stop: null };
   }
 
+  /** Restarts a job's timeout at its coordinator, as a piece does, but does not wait for a turn. */
+  async restartTimeout(job: Delivery): Promise<void> {
+    const { access, group } = this;
+    const request = { group, job, address: null, values: [], from: 0, maxBytes: 0 };
+    await callCoordinatorOf(access, group, readValuesMethod, request, REQUEST_TIMEOUT_MS);
+  }
+
   /** Transfers one piece when its turn has come. Returns null if its job has been abandoned. */
   private async transfer<Result extends { readonly piece: Uint8Array }>(
-    { isAbandoned, onPiece }: TransferredJob,
+    { isAbandoned }: TransferredJob,
     send: (maxBytes: number) => Promise<Result>,
   ): Promise<Result | null> {
     while (!isAbandoned?.()) {
       try {
-        const result = await this.turns.run("piece", () => this.timed(send));
-        onPiece?.();
-        return result;
+        return await this.turns.run("piece", () => this.timed(send));
       } catch (thrown) {
         if (isAbandoned === undefined || !isTransient(toTrilogError(thrown))) throw thrown;
         await sleep(this.access.clock, RETRY_DELAY_MS);

@@ -270,3 +270,25 @@ for (const [role, leader] of [["coordinator", leaderOf], ["value partition", val
       assertEquals(runs, ["page 0"]);
     }));
 }
+
+Deno.test("a job does not time out while its transfer waits behind those of other jobs", () =>
+  scenario(
+    async (context) => {
+      const { client } = slowClient(context.world);
+      const options = { version: 1, timeoutMs: 3_000, retries: 0 };
+      const orders = context.client.workflow("orders", options);
+      const runs = [];
+      client.workflow("orders", options)
+        .process(agentOf([300_000], runs), { ...QUIET, concurrency: 24 });
+      const jobs = await Promise.all(Array.from({ length: 24 }, (_, at) => orders.add(at)));
+      await context.wait(130_000);
+      const states = () => Promise.all(jobs.map(async (job) => (await job.status()).state));
+      assertEquals(await states(), Array(24).fill("suspended"));
+      await Promise.all(jobs.map((job) => job.signal("go")));
+      await context.wait(130_000);
+      assertEquals(await states(), Array(24).fill("done"));
+      assertEquals(runs.length, 24);
+    },
+    undefined,
+    ONE_SERVER,
+  ));

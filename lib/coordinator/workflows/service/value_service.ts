@@ -43,7 +43,7 @@ export function serveValues(options: JobServiceOptions): void {
   handle(readValuesMethod, async (group, request) => {
     // A leader that has been deposed may lack the value, or take it for lost after its job has ended.
     await group.coordinator.confirmLeadership();
-    if (request.job !== null) restartTimeout(group, request.job);
+    if (request.job && ownerOfDelivery(group, request.job)) restartTimeout(group, request.job);
     return await readValues(group, request);
   });
 }
