@@ -172,7 +172,7 @@ export class Job {
    */
   onTimeout: (() => void) | null = null;
   /**
-   * The timer of the group's timeout, or null if the group has none. `sinceMs` is its first start.
+   * The group's timeout for this job, or null if the group has none. `sinceMs` is its first start.
    *
    * @internal
    */
@@ -313,10 +313,16 @@ export class Job {
   done(options: DoneOptions = {}): Promise<void> {
     if (this.reported !== null) return this.reported;
     warnAboutUnknownFields("the options of job.done", options, DONE_OPTIONS);
+    return this.complete(options?.result);
+  }
+
+  /** @internal */
+  private complete(result: unknown): Promise<void> {
+    if (this.reported !== null) return this.reported;
     let value = null;
     try {
       if (this.needsResult) {
-        value = jsonOf(options?.result, "the job's result", MAX_RESULT_BYTES, this.context.values);
+        value = jsonOf(result, "the job's result", MAX_RESULT_BYTES, this.context.values);
       }
     } catch (thrown) {
       // A retry would repeat the work and return the same value.
@@ -423,7 +429,7 @@ export class Job {
    * @internal
    */
   reportMovedOn(result?: unknown): Promise<void> {
-    return this.controller?.signal.aborted ? this.release() : this.done({ result });
+    return this.controller?.signal.aborted ? this.release() : this.complete(result);
   }
 
   /**

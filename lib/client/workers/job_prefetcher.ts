@@ -329,19 +329,25 @@ export class JobPrefetcher {
     );
   }
 
-  private async storeStep(delivered: WorkJob, job: Job, call: StepCall): Promise<StepResponse> {
-    const { sharePartition, offset, delivery } = delivered;
-    const knowsLargeValues = this.storesLargeValues;
-    const request = { ...call, sharePartition, offset, delivery, knowsLargeValues };
-    const response = await this.steps.store(
-      request,
-      job,
-      () => this.failure !== null || job.isGivenUp,
-    );
+  private storeStep(delivered: WorkJob, job: Job, call: StepCall): Promise<StepResponse> {
+    call.sharePartition = delivered.sharePartition;
+    call.offset = delivered.offset;
+    call.delivery = delivered.delivery;
+    call.knowsLargeValues = this.storesLargeValues;
+    return this.steps.store(call, job, () => this.failure !== null || job.isGivenUp)
+      .then((response) => this.applyStepResponse(delivered, job, call, response));
+  }
+
+  private applyStepResponse(
+    delivered: WorkJob,
+    job: Job,
+    call: StepCall,
+    response: StepResponse,
+  ): StepResponse {
     const { status, attempt } = response;
     if (status === "stored") {
-      for (const one of [delivered, job]) {
-        Object.assign(one, { attempt });
+      if (attempt !== job.attempt) {
+        for (const one of [delivered, job]) Object.assign(one, { attempt });
       }
       if (call.restartsTimeout) job.timeout?.restart();
     }

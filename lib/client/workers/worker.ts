@@ -46,13 +46,11 @@ export class Worker implements AsyncIterable<Job> {
    * Returns the next job, or null if the worker was stopped. To process jobs concurrently, call it
    * again before the previous job is finished. Rejects if the worker has failed permanently.
    */
-  async next(): Promise<Job | null> {
-    try {
-      const [job = null] = await this.prefetcher.next(1);
-      return job;
-    } catch (thrown) {
-      return await this.followRestore(thrown) ? await this.next() : null;
-    }
+  next(): Promise<Job | null> {
+    return this.prefetcher.next(1).then(
+      (jobs) => jobs[0] ?? null,
+      async (thrown) => await this.followRestore(thrown) ? await this.next() : null,
+    );
   }
 
   /**

@@ -11,6 +11,7 @@ import type { ChildJob } from "./child_job.ts";
 import { CursorCalls } from "./cursor_calls.ts";
 import { RaceWatch } from "./race_watch.ts";
 import { RunEnding } from "./run_ending.ts";
+import { type Ending, RunSetup } from "./run_setup.ts";
 import { RunState } from "./run_state.ts";
 import { type QueueAdvice, StepAdvice } from "./step_advice.ts";
 import { StepCalls, type StepFunction } from "./step_calls.ts";
@@ -33,16 +34,24 @@ import type { StandardSchema } from "../queues/standard_schema.ts";
 import { problemOfStepName } from "../../protocol/jobs/job_steps.ts";
 
 /** What the rest of the library may attach to a run. */
-export type RunHooks = Pick<RunState, "trace" | "prepareTopics" | "onSuspended" | "advice">;
+export type RunHooks = Pick<RunSetup, "trace" | "prepareTopics" | "onSuspended" | "advice">;
+
+/** The state of a run, and the classes that work on it. */
+interface RunParts {
+  readonly state: RunState;
+  readonly steps: StepCalls;
+  readonly cursors: CursorCalls;
+  readonly waits: WaitCalls;
+  readonly ending: RunEnding;
+  readonly waived: string[];
+}
 
 export class JobSteps {
-  private readonly state: RunState;
-  private readonly steps: StepCalls;
-  private readonly cursors: CursorCalls;
-  private readonly waits: WaitCalls;
-  private readonly ending: RunEnding;
+  private readonly setup: RunSetup;
+  /** It is null while the job has stored nothing and its handler has called nothing. */
+  private built: RunParts | null = null;
+  private isDoneWithoutCalls = false;
   private input: StandardSchema<unknown, unknown> | undefined;
-  private readonly waived: string[] = [];
   private callCount = 0;
 
   /**
@@ -50,47 +59,61 @@ export class JobSteps {
    * values that it omits, by the names of their steps.
    */
   constructor(host: StepHost, delivered: string, largeValues?: ReadonlyMap<string, string>) {
-    const listed = parsedJson(delivered, host.values) as DeliveredStep[];
-    const steps = largeValues === undefined ? listed : listed.map((step) => {
-      const text = largeValues.get(step.name);
-      return text === undefined ? step : { ...step, value: parsedJson(text, host.values) };
-    });
-    const state = this.state = new RunState(host, steps);
-    this.steps = new StepCalls(state);
-    this.cursors = new CursorCalls(state);
-    this.waits = new WaitCalls(state);
-    this.ending = new RunEnding(state);
-    const replayed = steps.filter(({ kind }) => kind !== "cursor").length;
-    host.job.ownLog.beginReplay(replayed, host.isInWait ?? false);
-    host.job.onInterrupted = () => {
-      state.advice.stop();
-      state.scopes.discard();
+    const { job, versioned, isInWait } = host;
+    this.setup = new RunSetup(host);
+    if (delivered !== "[]" || isInWait || versioned?.openWaits.length) {
+      const steps = stepsOf(host, delivered, largeValues);
+      const replayed = steps.filter(({ kind }) => kind !== "cursor").length;
+      job.ownLog.beginReplay(replayed, isInWait ?? false);
+      this.built = this.build(steps);
+    }
+    job.onInterrupted = () => {
+      this.setup.advice.stop();
+      this.built?.state.scopes.discard();
     };
-    if (!state.version.isStrict) return;
-    host.job.reasonToHold = (error, isFatal) => this.ending.reasonToHold(error, isFatal);
+    if (this.version === 0) return;
+    job.reasonToHold = (error, isFatal) => this.parts.ending.reasonToHold(error, isFatal);
+  }
+
+  private get parts(): RunParts {
+    return this.built ??= this.build([]);
+  }
+
+  private build(delivered: readonly DeliveredStep[]): RunParts {
+    const state = new RunState(this.setup, delivered);
+    const ending = new RunEnding(state);
+    if (this.isDoneWithoutCalls) ending.noteDoneWithoutCalls();
+    return {
+      state,
+      steps: new StepCalls(state),
+      cursors: new CursorCalls(state),
+      waits: new WaitCalls(state),
+      ending,
+      waived: [],
+    };
   }
 
   get version(): number {
-    return this.state.host.versioned?.version ?? 0;
+    return this.setup.host.versioned?.version ?? 0;
   }
 
   get restarts(): number {
-    return this.state.host.versioned?.restarts ?? 0;
+    return this.setup.host.versioned?.restarts ?? 0;
   }
 
   /** The names that the handler has used so far, for the report of a replay. */
   get usage(): Record<"called" | "waived" | "cursorsOutsideSteps", readonly string[]> {
-    const { state: { names: { called } }, waived, cursors } = this;
+    const { state: { names: { called } }, waived, cursors } = this.parts;
     return { called, waived, cursorsOutsideSteps: [...cursors.outsideSteps] };
   }
 
   /** Resolves when the handler has received every stored result that it has asked for. */
   endOfReplay(): Promise<void> {
-    return this.state.order.turnOf(Infinity);
+    return this.parts.state.order.turnOf(Infinity);
   }
 
   get hooks(): RunHooks {
-    return this.state;
+    return this.setup;
   }
 
   /** Is called before the handler runs, with what its program has declared. */
@@ -100,40 +123,66 @@ export class JobSteps {
     input?: StandardSchema<unknown, unknown>,
   ): void {
     this.input = input;
-    this.state.isWorkflow = isWorkflow;
-    this.state.advice = new StepAdvice(this.state.host, advice);
+    this.setup.isWorkflow = isWorkflow;
+    this.setup.advice = new StepAdvice(this.setup.host, advice);
   }
 
   /** Whether the job would forget the effect of a step if the attempt ended now. */
   get mayHaveUnstoredEffects(): boolean {
-    return this.steps.hasLostValue || this.state.scopes.hasUnstoredSteps;
+    const { built } = this;
+    return built !== null && (built.steps.hasLostValue || built.state.scopes.hasUnstoredSteps);
   }
 
   /** Reads a cursor of the library itself, which affects neither logs nor messages. */
   ownCursor(name: string): unknown {
-    return this.state.names.claim("read cursor", name, "cursor")?.value;
+    return this.parts.state.names.claim("read cursor", name, "cursor")?.value;
   }
 
   /** Stores the JSON text of such a cursor, before the handler runs. */
   async saveOwnCursor(name: string, value: string): Promise<void> {
-    await this.state.store(this.state.saveOf(name, value));
+    const { state } = this.parts;
+    await state.store(state.saveOf(name, value));
   }
 
   /** The messages to send if this attempt completes the job. */
   get messages(): readonly SentMessage[] {
-    return this.state.traced(this.state.scopes.attempt.messages);
+    const { messages } = this.setup.scope;
+    return this.built?.state.traced(messages) ?? messages;
   }
 
   /** Runs a handler, and settles once it has nothing left to start, so that no step runs twice. */
   run(handler: () => unknown): Promise<unknown> {
-    const { advice, order } = this.state;
-    advice.watchForStall(() => order.isBusy ? null : this.callCount);
-    return this.ending.run(handler);
+    const { setup } = this;
+    setup.advice.watchForStall(() => this.built?.state.order.isBusy ? null : this.callCount);
+    return new Promise<Ending>((resolve) => {
+      setup.endRun = resolve;
+      void setup.scope.run(() => this.callHandler(handler));
+    }).then((ending) => this.finish(ending));
+  }
+
+  private async callHandler(handler: () => unknown): Promise<void> {
+    try {
+      const output = await this.setup.followed(handler());
+      if (this.built === null) this.setup.endRun!({ output });
+      else this.built.ending.noteReturn(output);
+    } catch (error) {
+      this.parts.ending.noteThrow(error);
+    }
+  }
+
+  private finish(ending: Ending): unknown {
+    const { advice, host: { job } } = this.setup;
+    advice.stopWatchingHandler();
+    if (this.built !== null || "error" in ending || job.endReason !== null) {
+      return this.parts.ending.finish(ending);
+    }
+    this.isDoneWithoutCalls = true;
+    return ending.output;
   }
 
   requeue(requeue: Requeue): Promise<unknown> {
-    if (this.state.scopes.caller.hasTimedOut) return Promise.resolve({});
-    return this.ending.requeue(requeue);
+    if (this.parts.state.scopes.caller.hasTimedOut) return Promise.resolve({});
+    return this.parts.ending.requeue(requeue);
   }
 
   /**
@@ -141,7 +190,7 @@ export class JobSteps {
    * instead of compensating for a call that may succeed in the next run.
    */
   called<Value>(name: string, result: Promise<Value>): Promise<Value> {
-    const { state } = this;
+    const { state } = this.parts;
     if (!state.setsFailureAside) return this.watched(name, result);
     const retry = (thrown: unknown) =>
       state.mistake === null ? state.endRunAt(name, thrown, null) : Promise.reject(thrown);
@@ -149,48 +198,57 @@ export class JobSteps {
   }
 
   step(name: string, run: StepFunction, options?: StepOptions): Promise<unknown> {
-    const race = new RaceWatch(this.waits.noteConsumerOfStep);
-    return this.watched(name, this.steps.step(name, run, options, race), race);
+    const { steps, waits } = this.parts;
+    const race = new RaceWatch(waits.noteConsumerOfStep);
+    try {
+      return this.watched(name, steps.step(name, run, options, race), race);
+    } catch (thrown) {
+      return this.watched(name, Promise.reject(thrown), race);
+    }
   }
 
   waive(name: string): boolean {
-    const { state } = this;
+    const { state } = this.parts;
     state.checked(() => {
       state.version.require("waive a step");
       const problem = problemOfStepName(name);
       if (problem !== null) throw invalidCall("waive step", name, problem);
     });
-    this.waived.push(name);
+    this.parts.waived.push(name);
     state.uncalled.noteCall(name);
     return state.names.has(name) || state.version.kindOfOpenWait(name) !== undefined;
   }
 
   restart(next: unknown): Promise<never> {
-    return this.waits.restart(next, this.input);
+    return this.parts.waits.restart(next, this.input);
   }
 
   save(name: string, value: unknown, options: SaveOptions<Destination> = {}): Promise<void> {
-    return this.cursors.save(name, value, options);
+    return this.parts.cursors.save(name, value, options);
   }
 
   saved(name: string): unknown {
-    return this.cursors.saved(name);
+    return this.parts.cursors.saved(name);
   }
 
   send(topic: Destination, value: unknown, options: SendOptions): void {
-    this.steps.send(topic, value, options);
+    this.parts.steps.send(topic, value, options);
   }
 
   async sleep(name: string, durationMs: number): Promise<void> {
-    await this.waits.wait(name, "sleep", () => waits.sleepFields(durationMs));
+    await this.parts.waits.wait(name, "sleep", () => waits.sleepFields(durationMs));
   }
 
   async sleepUntil(name: string, time: Date | number): Promise<void> {
-    await this.waits.wait(name, "sleep", () => waits.sleepUntilFields(name, time));
+    await this.parts.waits.wait(name, "sleep", () => waits.sleepUntilFields(name, time));
   }
 
   async waitFor(name: string, options: WaitForOptions): Promise<ReceivedSignal | null> {
-    const answer = await this.waits.wait(name, "signal", () => waits.signalFields(name, options));
+    const answer = await this.parts.waits.wait(
+      name,
+      "signal",
+      () => waits.signalFields(name, options),
+    );
     const signal = answer as ReceivedSignal | null;
     return signal && { name: signal.name, value: signal.value };
   }
@@ -200,7 +258,7 @@ export class JobSteps {
     children: readonly ChildJob[],
     options: ChildrenOptions = {},
   ): Promise<ChildOutcome[]> {
-    return this.waits.children(name, children, options);
+    return this.parts.waits.children(name, children, options);
   }
 
   /** Returns the promise of a call in the form that the handler may await later, or never. */
@@ -209,16 +267,17 @@ export class JobSteps {
     result: Promise<Value>,
     race = new RaceWatch(),
   ): Promise<Value> {
-    const { state } = this;
+    const { state } = this.parts;
     const call = state.failures.begin(name, race, state.scopes.caller.place === "step");
     this.callCount += 1;
     if (state.openWait?.name === name && state.openWait.race === null) {
       state.openWait.race = race;
-      if (state.isWorkflow) race.onRace(() => this.waits.reportRace(name));
+      if (state.isWorkflow) race.onRace(() => this.parts.waits.reportRace(name));
     }
-    void result.then(() => {
+    return race.watched(result, () => {
       state.races.noteResult();
       state.failures.noteValue();
+      this.parts.ending.reportIfRequested();
     }, (error) => {
       state.races.noteResult();
       const isLate = state.hasHandlerEnded || state.requested !== null;
@@ -226,7 +285,19 @@ export class JobSteps {
       if (error instanceof StepError && state.openWait) state.openWait.followsFailure = true;
       if (error instanceof StepError && error.step === name) state.names.noteFailure(name);
       state.failures.noteError(call, error, isLate);
-    }).then(() => this.ending.reportIfRequested());
-    return race.watched(result);
+      this.parts.ending.reportIfRequested();
+    });
   }
+}
+
+function stepsOf(
+  { values }: StepHost,
+  delivered: string,
+  largeValues?: ReadonlyMap<string, string>,
+): DeliveredStep[] {
+  const listed = parsedJson(delivered, values) as DeliveredStep[];
+  return largeValues === undefined ? listed : listed.map((step) => {
+    const text = largeValues.get(step.name);
+    return text === undefined ? step : { ...step, value: parsedJson(text, values) };
+  });
 }

@@ -61,8 +61,6 @@ export function messageOf(
 
 export class MessageList {
   readonly messages: SentMessage[] = [];
-  /** The queues and events that were given as objects, by their names. */
-  readonly recipients = new Map<string, Recipient>();
   private readonly inputs: NonNullable<Outgoing["input"]>[] = [];
   private bytes = 0;
 
@@ -76,9 +74,12 @@ export class MessageList {
     }
     this.messages.push(message);
     this.bytes = bytes;
-    if (input === undefined) return;
-    this.recipients.set(message.topic, input.recipient);
-    this.inputs.push(input);
+    if (input !== undefined) this.inputs.push(input);
+  }
+
+  /** The queues and events that were given as objects, by their names. */
+  get recipients(): ReadonlyMap<string, Recipient> {
+    return new Map(this.inputs.map(({ recipient }) => [recipient.name, recipient]));
   }
 
   /** A validator may be asynchronous, so `send` itself cannot run it. */

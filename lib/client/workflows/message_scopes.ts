@@ -36,13 +36,22 @@ export class Scope extends MessageList implements Caller {
   countAfterCursor = 0;
   /** The number of those that a save has followed, so that a later run may skip their code. */
   countBetweenSaves = 0;
+  /** The scope of the attempt to which this one belongs. */
+  readonly attempt: Scope;
 
+  /** Without arguments, it is the scope of a new attempt. */
   constructor(
-    readonly owner: MessageScopes,
-    readonly stepName: string | null,
+    attempt: Scope | null = null,
+    readonly stepName: string | null = null,
     readonly outer: Scope | null = null,
   ) {
     super();
+    this.attempt = attempt ?? this;
+  }
+
+  /** Runs the handler or the function of a step in this scope. */
+  run<Value>(code: () => Value): Value {
+    return context.run(this, code);
   }
 
   get place(): Caller["place"] {
@@ -64,7 +73,6 @@ interface RequeueCall {
 const context = new AsyncLocalStorage<Scope>();
 
 export class MessageScopes {
-  readonly attempt: Scope = new Scope(this, null);
   private readonly openSteps = new Set<Scope>();
   /** The steps whose messages are neither stored nor discarded yet. */
   private readonly unstoredSteps = new Set<Scope>();
@@ -74,11 +82,11 @@ export class MessageScopes {
   private isJobDone = false;
 
   /** `warn` receives the rest of a sentence that begins with the job. */
-  constructor(private readonly warn: (predicate: string) => void) {}
+  constructor(readonly attempt: Scope, private readonly warn: (predicate: string) => void) {}
 
   get caller(): Caller {
     const scope = context.getStore();
-    return scope?.owner === this ? scope : WITHOUT_CONTEXT;
+    return scope?.attempt === this.attempt ? scope : WITHOUT_CONTEXT;
   }
 
   get hasRunningSteps(): boolean {
@@ -93,34 +101,32 @@ export class MessageScopes {
     return Array.from(this.openSteps, ({ stepName }) => stepName!);
   }
 
-  runHandler<Value>(handler: () => Value): Value {
-    return context.run(this.attempt, handler);
-  }
-
-  /** Runs the function of a step in a scope of its own, and then stores its value and messages. */
-  async runStep(
-    name: string,
-    run: (scope: Scope) => unknown,
-    store: (value: unknown, scope: Scope) => Promise<unknown>,
-  ): Promise<unknown> {
-    const scope = new Scope(this, name, openScopeOf(this.caller));
+  /** Returns the scope of a step that begins. It ends with `noteStored` or `noteFailure`. */
+  open(stepName: string): Scope {
+    const scope = new Scope(this.attempt, stepName, openScopeOf(this.caller));
     this.openSteps.add(scope);
     this.unstoredSteps.add(scope);
-    try {
-      const value = await context.run(scope, run, scope);
-      const call = this.requeues.get(value);
-      if (call !== undefined) call.scope = scope;
-      scope.state = "returned";
-      this.openSteps.delete(scope);
-      return await store(value, scope);
-    } catch (thrown) {
-      scope.state = "threw";
-      this.openSteps.delete(scope);
-      this.warnAboutDiscarded([scope]);
-      throw thrown;
-    } finally {
-      this.unstoredSteps.delete(scope);
-    }
+    return scope;
+  }
+
+  /** Records the value that the function of a step has returned. */
+  noteReturn(scope: Scope, value: unknown): void {
+    const call = this.requeues.get(value);
+    if (call !== undefined) call.scope = scope;
+    scope.state = "returned";
+    this.openSteps.delete(scope);
+  }
+
+  noteStored(scope: Scope): void {
+    this.unstoredSteps.delete(scope);
+  }
+
+  /** Records that the function of a step has thrown, or that its value could not be stored. */
+  noteFailure(scope: Scope): void {
+    scope.state = "threw";
+    this.openSteps.delete(scope);
+    this.unstoredSteps.delete(scope);
+    this.warnAboutDiscarded([scope]);
   }
 
   /**
@@ -136,6 +142,7 @@ export class MessageScopes {
 
   /** Returns the request of such a call that has left a scope without a value to store, or null. */
   requeueOf(scope: Scope): Requeue | null {
+    if (this.requeues.size === 0) return null;
     for (const { requeue, isOfStep, scope: caller } of this.requeues.values()) {
       if (scope === this.attempt && !isOfStep) return requeue;
       for (let one = caller; one?.stepName != null; one = one.outer) {

@@ -49,8 +49,9 @@ function consumerOf(reaction: Reaction): Consumer {
   return /:\d+\)?$/.test(caller) && !/node:internal|ext:core/.test(caller) ? "wrapper" : "other";
 }
 
-class WatchedPromise<Value> extends Promise<Value> {
-  reactions: Reaction[] = [];
+/** What the handler has done with the promise of a call. */
+class Usage {
+  readonly reactions: Reaction[] = [];
   isObserved = false;
   /** The number of times that `await` or a function such as `Promise.all` has taken the promise. */
   uses = 0;
@@ -58,64 +59,93 @@ class WatchedPromise<Value> extends Promise<Value> {
   onConsumer: (() => void) | null = null;
   /** Returns the watch for a promise that the application derives from this one. */
   watchOfDerived: (() => RaceWatch) | null = null;
+}
+
+class WatchedPromise<Value> extends Promise<Value> {
+  declare usage: Usage;
 
   override then<Fulfilled = Value, Rejected = never>(
     resolve?: ((value: Value) => Fulfilled | PromiseLike<Fulfilled>) | null,
     reject?: ((reason: unknown) => Rejected | PromiseLike<Rejected>) | null,
   ): Promise<Fulfilled | Rejected> {
-    const { uses } = this;
+    const { usage, usage: { uses } } = this;
     let trace = null;
     if (isBuiltIn(resolve) && isBuiltIn(reject)) {
       trace = new Error();
       memberCounts.set(resolve, (memberCounts.get(resolve) ?? 0) + 1);
-      this.onConsumer?.();
+      usage.onConsumer?.();
       super.then(() => won.add(resolve), () => {
         lastRejections.set(resolve, reject);
         rejected.add(reject);
       });
     }
-    this.reactions.push({ resolve, reject, trace });
+    usage.reactions.push({ resolve, reject, trace });
     const derived = super.then(resolve, reject);
-    this.uses = uses;
-    return trace === null ? this.watchOfDerived?.().watched(derived) ?? derived : derived;
+    usage.uses = uses;
+    return trace === null ? usage.watchOfDerived?.().watched(derived) ?? derived : derived;
+  }
+
+  /** Keeps a rejection from counting as unhandled, without counting as a use. */
+  markHandled(): void {
+    const { usage } = this;
+    this.usage = new Usage();
+    this.catch(ignoreBecause("the handler need not await a step"));
+    this.usage = usage;
   }
 }
 // `Promise.race` would wrap a promise of any other class, and so hide its own callbacks.
 // `await` does not call `then`, but both read this property.
 Object.defineProperty(WatchedPromise.prototype, "constructor", {
-  get(this: WatchedPromise<unknown>) {
-    this.isObserved = true;
-    this.uses += 1;
-    this.onUse?.();
+  get(this: Partial<WatchedPromise<unknown>>) {
+    // An inspector may read the property of the prototype itself.
+    const { usage = new Usage() } = this;
+    usage.isObserved = true;
+    usage.uses += 1;
+    usage.onUse?.();
     return Promise;
   },
 });
 
 /** Observes what a handler does with the promise of one step. */
 export class RaceWatch {
-  private readonly reactions: Reaction[] = [];
-  private promise: Pick<WatchedPromise<unknown>, "isObserved" | "uses" | "onUse"> | null = null;
-  private watchOfDerived: (() => RaceWatch) | null = null;
+  private readonly usage = new Usage();
+  private readonly reactions = this.usage.reactions;
   private consumerListener: (() => void) | null = null;
 
   /** `noteConsumer` is called whenever a race, a wrapper or a function like them takes the step. */
-  constructor(private readonly noteConsumer?: (race: RaceWatch) => void) {}
-
-  /** Returns the promise to give to the handler, whose rejection never counts as unhandled. */
-  watched<Value>(result: Promise<Value>): Promise<Value> {
-    const promise = new WatchedPromise<Value>((resolve, reject) => result.then(resolve, reject));
-    promise.catch(ignoreBecause("the handler need not await a step"));
-    promise.watchOfDerived = this.watchOfDerived;
-    promise.onConsumer = () => {
+  constructor(noteConsumer?: (race: RaceWatch) => void) {
+    this.usage.onConsumer = () => {
       this.consumerListener?.();
-      this.noteConsumer?.(this);
+      noteConsumer?.(this);
     };
-    return this.promise = Object.assign(promise, { reactions: this.reactions, isObserved: false });
+  }
+
+  /**
+   * Returns the promise to give to the handler, whose rejection never counts as unhandled. One of the
+   * two listeners is called before the handler receives the result.
+   */
+  watched<Value>(
+    result: Promise<Value>,
+    onValue?: () => void,
+    onError?: (error: unknown) => void,
+  ): Promise<Value> {
+    const promise = new WatchedPromise<Value>((resolve, reject) =>
+      void result.then((value) => {
+        onValue?.();
+        resolve(value);
+      }, (error) => {
+        onError?.(error);
+        promise.markHandled();
+        reject(error);
+      })
+    );
+    promise.usage = this.usage;
+    return promise;
   }
 
   /** Whether the handler has awaited the promise, or has passed it to anything that does. */
   get isObserved(): boolean {
-    return this.promise?.isObserved ?? false;
+    return this.usage.isObserved;
   }
 
   /** Whether the handler has provided for a failure of the step, or no longer needs the step. */
@@ -154,12 +184,12 @@ export class RaceWatch {
 
   /** Calls `listener` whenever the handler makes another use of the promise. */
   onUse(listener: () => void): void {
-    if (this.promise !== null) this.promise.onUse = listener;
+    this.usage.onUse = listener;
   }
 
   /** A function such as `Promise.all` adds a use and a reaction, and `await` only a use. */
   private get isAwaited(): boolean {
-    return (this.promise?.uses ?? 0) > this.reactions.length;
+    return this.usage.uses > this.reactions.length;
   }
 
   /** Whether only races use the step. Something that is not a step may have decided them. */
@@ -178,7 +208,7 @@ export class RaceWatch {
   onRace(listener: () => void): this {
     const check = () => this.reactions.some((one) => consumerOf(one) === "race") && listener();
     this.onConsumer(() => void Promise.resolve().then(check));
-    this.watchOfDerived = () => new RaceWatch().onRace(listener);
+    this.usage.watchOfDerived = () => new RaceWatch().onRace(listener);
     return this;
   }
 

@@ -1,6 +1,6 @@
 /**
- * This module runs a handler, and decides how its attempt ends: with a result, a retry, a release or
- * the job's death. DESIGN.md in this folder states the rules.
+ * This module decides how the attempt of a handler ends: with a result, a retry, a release or the
+ * job's death. DESIGN.md in this folder states the rules.
  */
 
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
@@ -8,7 +8,8 @@ import { TrilogError } from "../../base/errors.ts";
 import { visible } from "../../base/text/visible.ts";
 import type { Requeue } from "../workers/job.ts";
 import { asError, awaitsRepair, MismatchError, PermanentError } from "../workers/job_errors.ts";
-import type { Ending, RunState } from "./run_state.ts";
+import type { Ending } from "./run_setup.ts";
+import type { RunState } from "./run_state.ts";
 import { StepError } from "./step_error.ts";
 
 const ignoreLostReport = ignoreBecause("the cluster delivers a job again if its report is lost");
@@ -37,29 +38,37 @@ export class RunEnding {
     return reason;
   }
 
-  /** Runs a handler, and settles once it has nothing left to start, so that no step runs twice. */
-  async run(handler: () => unknown): Promise<unknown> {
+  noteReturn(output: unknown): void {
     const { state } = this;
-    const ending = await new Promise<Ending>((resolve) => {
-      state.endRun = resolve;
-      const finish = (output: unknown) => {
-        const end = () => Promise.resolve(resolve({ output }));
-        if (!state.names.hasCalls) state.uncalled.noteReturnBeforeSteps();
-        const isDone = state.requested === null && state.host.job.endReason === null;
-        return isDone ? state.afterReplay(end) : end();
-      };
-      const fail = (error: unknown) => {
-        const end = () => Promise.resolve(resolve({ error }));
-        const isFatal = error instanceof PermanentError || state.host.job.isLastAttempt;
-        if (!state.version.isStrict || !isFatal || state.hasHandlerEnded) return end();
-        // The job is held instead, unless another branch still calls the remaining entries.
-        this.fatalError = error;
-        return state.afterReplay(end);
-      };
-      state.scopes.runHandler(async () => await state.followed(handler())).then(finish, fail);
-    });
+    if (!state.names.hasCalls) state.uncalled.noteReturnBeforeSteps();
+    this.endRun({ output }, state.requested === null && state.host.job.endReason === null);
+  }
+
+  noteThrow(error: unknown): void {
+    const { state } = this;
+    const isFatal = error instanceof PermanentError || state.host.job.isLastAttempt;
+    // The job is held instead, unless another branch still calls the remaining entries.
+    const needsReplay = state.version.isStrict && isFatal && !state.hasHandlerEnded;
+    if (needsReplay) this.fatalError = error;
+    this.endRun({ error }, needsReplay);
+  }
+
+  private endRun(ending: Ending, needsReplay: boolean): void {
+    const end = () => Promise.resolve(this.state.setup.endRun!(ending));
+    void (needsReplay ? this.state.afterReplay(end) : end());
+  }
+
+  /** Gives the effect of {@link finish} to a state that a call has built after its job was done. */
+  noteDoneWithoutCalls(): void {
+    this.state.phase = "returned";
+    this.state.isOver = true;
+    this.state.scopes.complete();
+  }
+
+  /** Settles once the run has nothing left to start, so that no step runs twice. */
+  async finish(ending: Ending): Promise<unknown> {
+    const { state } = this;
     state.uncalled.stop();
-    state.advice.stopWatchingHandler();
     const followsRequest = state.requested !== null;
     const hasResult = "output" in ending && !followsRequest;
     this.checkOpenWait(hasResult);

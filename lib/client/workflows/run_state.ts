@@ -6,6 +6,7 @@
 import { TrilogError } from "../../base/errors.ts";
 import { printable, visible } from "../../base/text/visible.ts";
 import type { SentMessage } from "../../protocol/jobs/job_messages.ts";
+import type { StepResponse } from "../../protocol/jobs/job_steps.ts";
 import type { AttemptTrace } from "../tracing/attempt_trace.ts";
 import type { Requeue } from "../workers/job.ts";
 import { CallFailures } from "./call_failures.ts";
@@ -15,21 +16,16 @@ import { Interruptions } from "./interruptions.ts";
 import { MessageList } from "./message_list.ts";
 import { MessageScopes } from "./message_scopes.ts";
 import { RaceWatch } from "./race_watch.ts";
-import { QueueAdvice, StepAdvice } from "./step_advice.ts";
+import type { RunSetup } from "./run_setup.ts";
+import type { StepAdvice } from "./step_advice.ts";
 import type { StepFailure } from "./step_error.ts";
 import type { StepHost } from "./step_host.ts";
 import { type DeliveredStep, type EndedStep, StepNames } from "./step_names.ts";
 import { StepOrder } from "./step_order.ts";
-import { type Call, never, NO_FIELDS, patiently, resultOf } from "./step_requests.ts";
+import { type Call, never, patiently, requestOf, resultOf } from "./step_requests.ts";
 import { TimerRaces } from "./timer_races.ts";
 import { UncalledSteps } from "./uncalled_steps.ts";
 import { RunVersion } from "./run_version.ts";
-
-/** What the handler has returned or thrown, or the step of a workflow that needs another run. */
-export type Ending = { readonly output: unknown } | {
-  readonly error: unknown;
-  readonly step?: FailedStep;
-};
 
 /** A wait that the handler has called, and that has no answer yet. */
 export interface OpenWait {
@@ -49,21 +45,12 @@ const LOSER_PATIENCE_MS = 5_000;
 /** The same for a step that a timer seems to have beaten, but which may be needed after all. */
 const SUSPECTED_LOSER_PATIENCE_MS = 30_000;
 
-const UNDECLARED = new QueueAdvice();
-
 export function endedError(): TrilogError {
   return new TrilogError("fenced", "Cannot continue the job: its attempt has ended");
 }
 
 export class RunState {
-  /** The spans of this attempt, or null if the client does not trace. */
-  trace: AttemptTrace | null = null;
-  /** Creates the topics of messages before they are stored. */
-  prepareTopics: ((list: MessageList) => Promise<void> | void) | null = null;
-  /** Is called when a wait has suspended the job. */
-  onSuspended: (() => void) | null = null;
-  advice: StepAdvice;
-  isWorkflow = false;
+  readonly host: StepHost;
   readonly names: StepNames;
   readonly order: StepOrder<Task>;
   readonly failures: CallFailures;
@@ -72,7 +59,7 @@ export class RunState {
   readonly uncalled: UncalledSteps;
   readonly version: RunVersion;
   readonly races: TimerRaces;
-  readonly scopes: MessageScopes = new MessageScopes((predicate) => this.warn(predicate));
+  readonly scopes: MessageScopes;
   openWait: OpenWait | null = null;
   /** The wait that has been sent. It resolves with whether it has suspended the job. */
   sentWait: Promise<boolean> | null = null;
@@ -87,27 +74,39 @@ export class RunState {
   mistake: { readonly error: Error; readonly mayBeInStep: boolean } | null = null;
   /** The retry or release that the handler has asked for. It waits for the running steps. */
   requested: Requeue | null = null;
-  endRun: (ending: Ending) => void = () => {};
   private saveCount = 0;
   private isAwaitingIdle = false;
 
-  constructor(readonly host: StepHost, steps: readonly DeliveredStep[]) {
+  constructor(readonly setup: RunSetup, steps: readonly DeliveredStep[]) {
+    const host = this.host = setup.host;
+    this.scopes = new MessageScopes(setup.scope, (predicate) => this.warn(predicate));
     this.names = new StepNames(steps);
     this.order = new StepOrder(host.clock, steps.length);
     this.failures = new CallFailures(host.clock);
     this.interruptions = new Interruptions(host.clock, host.interruptedAfter ?? null);
     this.races = new TimerRaces(host.clock);
-    this.advice = new StepAdvice(host, UNDECLARED);
     const cursor = steps.find(({ name, kind }) => name === FAILURES_CURSOR && kind === "cursor");
     // A job that dies still updates this cursor, although its run is over.
     const deferred = new DeferredFailures(
       cursor?.value,
-      (text) => this.write(this.saveOf(FAILURES_CURSOR, text), []),
+      async (text) => resultOf(host, await this.send(this.saveOf(FAILURES_CURSOR, text), [])),
     );
     this.failed = new FailedSteps(deferred, (name, error) => this.storeFailure(name, error));
     const ofEarlierRuns = steps.filter(({ name }) => !host.givenSteps?.has(name));
     this.uncalled = new UncalledSteps(host, ofEarlierRuns);
     this.version = new RunVersion(host, this.uncalled);
+  }
+
+  get trace(): AttemptTrace | null {
+    return this.setup.trace;
+  }
+
+  get advice(): StepAdvice {
+    return this.setup.advice;
+  }
+
+  get isWorkflow(): boolean {
+    return this.setup.isWorkflow;
   }
 
   get hasHandlerEnded(): boolean {
@@ -136,7 +135,7 @@ export class RunState {
     const mayBeInStep = this.scopes.caller.place !== "handler" ||
       this.mistake?.mayBeInStep === true;
     this.mistake = { error: this.mistake?.error ?? error, mayBeInStep };
-    this.endRun({ error });
+    this.setup.endRun?.({ error });
     this.order.scheduleTurn();
   }
 
@@ -196,7 +195,12 @@ export class RunState {
       throw endedError();
     }
     const storing = this.failed.store();
-    return await this.order.run(task, storing === null ? run : () => storing.then(run));
+    this.order.begin(task);
+    try {
+      return await (storing === null ? run() : storing.then(run));
+    } finally {
+      await this.order.end(task);
+    }
   }
 
   nextTurn(): Promise<void> {
@@ -218,7 +222,9 @@ export class RunState {
     const step = this.failed.toRepeat;
     if (this.hasHandlerEnded || (step === null && !this.uncalled.isOverdue)) return;
     this.phase = "failed";
-    this.endRun(step === null ? { error: this.uncalled.refuse() } : { error: step.thrown, step });
+    this.setup.endRun?.(
+      step === null ? { error: this.uncalled.refuse() } : { error: step.thrown, step },
+    );
   }
 
   private throwNextFailure(): boolean {
@@ -276,7 +282,7 @@ export class RunState {
 
   async prepare(list: MessageList): Promise<void> {
     await list.validate();
-    await patiently(this.host, () => this.prepareTopics?.(list));
+    await patiently(this.host, () => this.setup.prepareTopics?.(list));
   }
 
   /** Returns the call that saves a cursor's JSON text after all earlier saves. */
@@ -290,12 +296,14 @@ export class RunState {
     while (this.sentWait !== null) if (await this.sentWait) return never();
     if (this.mistake?.mayBeInStep) throw this.mistake.error;
     this.requireAttempt();
-    return await this.write(call, this.traced(list.messages));
+    return resultOf(this.host, await this.send(call, this.traced(list.messages)));
   }
 
-  private async write(call: Call, messages: readonly SentMessage[]): Promise<unknown> {
-    const request = { ...NO_FIELDS, ...call, messages, restartsTimeout: this.isWorkflow };
-    return resultOf(this.host, await this.version.send(request));
+  private send(call: Call, messages: readonly SentMessage[]): Promise<StepResponse> {
+    const request = requestOf(call);
+    request.messages = messages;
+    request.restartsTimeout = this.isWorkflow;
+    return this.version.send(request);
   }
 
   private async storeFailure(name: string, error: StepFailure): Promise<void> {
@@ -310,10 +318,5 @@ export class RunState {
 
   warn(predicate: string): void {
     this.host.warn(`Job ${this.host.job.address} ${predicate}`);
-  }
-
-  /** Returns the result of the handler or of a step in a form that may await the worker's `stop`. */
-  followed(result: unknown): unknown {
-    return this.host.job.calls?.follow(result) ?? result;
   }
 }

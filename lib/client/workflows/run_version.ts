@@ -3,7 +3,7 @@
 import { TrilogError } from "../../base/errors.ts";
 import type { StepResponse } from "../../protocol/jobs/job_steps.ts";
 import type { StepCall, StepHost } from "./step_host.ts";
-import { NO_FIELDS, resultOf } from "./step_requests.ts";
+import { requestOf, resultOf } from "./step_requests.ts";
 import type { UncalledSteps } from "./uncalled_steps.ts";
 
 export class RunVersion {
@@ -33,7 +33,7 @@ export class RunVersion {
   /** Keeps the job from older workers before a step has its effect. Returns null if that is done. */
   store(): Promise<unknown> | null {
     if (this.isStored) return null;
-    return this.storing ??= this.send({ ...NO_FIELDS, kind: "version", name: "" })
+    return this.storing ??= this.send(requestOf({ kind: "version", name: "" }))
       .then((response) => resultOf(this.host, response));
   }
 
@@ -43,8 +43,8 @@ export class RunVersion {
     // A rollback must still reach a job that this worker has only replayed.
     const isReplay = this.uncalled.hasRequired ||
       (this.isStrict && this.kindOfOpenWait(call.name) === call.kind);
-    const version = isReplay ? 0 : host.workerVersion!;
-    return host.store({ ...call, version }).then((response) => {
+    const version = call.version = isReplay ? 0 : host.workerVersion!;
+    return host.store(call).then((response) => {
       this.isStored ||= version > 0 && response.status === "stored";
       if (response.isCancelling) this.isCancelling = host.job.isDraining = true;
       return response;

@@ -25,13 +25,16 @@ import { problemOfEndMessage } from "../../protocol/jobs/end_messages.ts";
 
 export type StepFunction = (step: WorkflowStep) => unknown;
 
+const NO_LIMITS = { retries: Infinity, timeoutMs: Infinity };
+
 export class StepCalls {
   /** Whether a step may have had its effect although it has failed. */
   hasLostValue = false;
 
   constructor(private readonly state: RunState) {}
 
-  async step(
+  /** Throws at once if the call is a mistake of usage. */
+  step(
     name: string,
     run: StepFunction,
     options: StepOptions | undefined,
@@ -48,15 +51,14 @@ export class StepCalls {
       if (ended !== undefined || typeof run === "function") return ended;
       throw invalidCall("run step", name, "its second argument is not a function");
     });
-    if (ended !== undefined) return await state.replay(ended);
+    if (ended !== undefined) return state.replay(ended);
     state.host.job.ownLog.endReplay();
     if (state.setsFailureAside) {
-      const retries = state.checked(() => this.retriesOf(name, options));
-      const timeoutMs = state.checked(() =>
-        numberOption("timeoutMs", options?.timeoutMs ?? Infinity, 1)
-      );
+      const { retries, timeoutMs } = options === undefined
+        ? NO_LIMITS
+        : state.checked(() => this.limitsOf(name, options));
       const trace = state.advice.traceOfCall();
-      return await state.afterRaces(() => {
+      return state.afterRaces(() => {
         const { mayHaveReachedCall } = state.interruptions;
         const tried = new StepTry(state.host.job, retries, mayHaveReachedCall, timeoutMs);
         return state.afterReplay(() => this.tryStep(name, run, tried, race, trace));
@@ -65,7 +67,7 @@ export class StepCalls {
     if (options?.retries !== undefined) state.advice.ignoredRetries(name, state.isWorkflow);
     if (options?.timeoutMs !== undefined) state.advice.ignoredTimeout(name);
     const task = { race };
-    return await state.start(name, task, () => this.tracedStep(name, run, task, null));
+    return state.start(name, task, () => this.tracedStep(name, run, task, null));
   }
 
   send(topic: Destination, value: unknown, options: SendOptions, scope?: Scope): void {
@@ -97,8 +99,15 @@ export class StepCalls {
     return this.state.traced(list.messages).map((message, at) => ({ message, ifDead: ifDead[at] }));
   }
 
-  private retriesOf(name: string, options: StepOptions = {}): number {
+  private limitsOf(name: string, options: StepOptions): typeof NO_LIMITS {
     requireKnownOptions(options, ["retries", "timeoutMs"]);
+    return {
+      retries: this.retriesOf(name, options),
+      timeoutMs: numberOption("timeoutMs", options.timeoutMs ?? Infinity, 1),
+    };
+  }
+
+  private retriesOf(name: string, options: StepOptions): number {
     if (options.retries === undefined) return Infinity;
     const { advice, host: { job } } = this.state;
     const retries = integerOption("retries", options.retries, 0);
@@ -161,7 +170,7 @@ export class StepCalls {
       (to, value, options = {}) => this.sendAtEnd(to, value, options, scope),
       timeout,
     );
-    const call = () => this.state.followed(run(step));
+    const call = () => this.state.setup.followed(run(step));
     return timeout === null ? call() : timeout.run(scope, call);
   }
 
@@ -170,21 +179,25 @@ export class StepCalls {
     const startedMs = clock.monotonicMs();
     const isNested = scopes.caller.place === "step";
     state.caughtSteps.delete(name);
-    let own!: Scope;
-    const runIn = (scope: Scope) => this.callFunction(run, own = scope, tried?.timeoutMs);
+    const own = scopes.open(name);
     try {
-      return await scopes.runStep(name, runIn, async (result) => {
-        task.race = null;
-        if (scopes.mayAnyStepHaveGivenUp) await state.nextTurn();
-        if (scopes.requeueOf(own) !== null) throw endedError();
-        const value = storableResult(host, result, `step ${visible(name)}`);
-        // The branch of a loser has no reason to fail, now that its job is done.
-        if (state.isOver && state.phase === "returned") return parsedJson(value, host.values);
-        const runMs = Math.round(clock.monotonicMs() - startedMs);
-        const endMessages = own.atEnd && await this.endMessagesOf(own.atEnd);
-        return await state.store({ kind: "step", name, value, runMs, endMessages }, own);
-      });
+      const result = await own.run(() => this.callFunction(run, own, tried?.timeoutMs));
+      scopes.noteReturn(own, result);
+      task.race = null;
+      if (scopes.mayAnyStepHaveGivenUp) await state.nextTurn();
+      if (scopes.requeueOf(own) !== null) throw endedError();
+      const value = storableResult(host, result, `step ${visible(name)}`);
+      const runMs = Math.round(clock.monotonicMs() - startedMs);
+      // The branch of a loser has no reason to fail, now that its job is done.
+      const isMoot = state.isOver && state.phase === "returned";
+      const endMessages = isMoot ? null : own.atEnd && await this.endMessagesOf(own.atEnd);
+      const stored = isMoot
+        ? parsedJson(value, host.values)
+        : await state.store({ kind: "step", name, value, runMs, endMessages }, own);
+      scopes.noteStored(own);
+      return stored;
     } catch (thrown) {
+      scopes.noteFailure(own);
       state.hasStepFailed = true;
       const requeue = scopes.requeueOf(own);
       const hasReturned = task.race === null && requeue === null;

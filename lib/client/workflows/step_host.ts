@@ -7,7 +7,8 @@ import type { ChildSource } from "./child_job.ts";
 import type { StepClock } from "./step_order.ts";
 import type { VersionedJob } from "../../protocol/jobs/job_versions.ts";
 
-export type StepCall = Omit<StepRequest, "sharePartition" | "offset" | "delivery">;
+/** A request on its way to the coordinator. The run fills in its version, and the worker its job. */
+export type StepCall = { -readonly [Name in keyof StepRequest]: StepRequest[Name] };
 
 export interface StepHost {
   readonly clock: StepClock;

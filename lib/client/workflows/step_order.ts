@@ -52,15 +52,14 @@ export class StepOrder<Task> {
     });
   }
 
-  /** Runs a task. Its value or its error follows all results that are known when it ends. */
-  async run<Value>(task: Task, work: () => Promise<Value>): Promise<Value> {
+  begin(task: Task): void {
     this.running.add(task);
-    try {
-      return await work();
-    } finally {
-      this.running.delete(task);
-      await this.turnOf(this.nextPosition++);
-    }
+  }
+
+  /** Resolves in the turn of the task's value or error, which follows all results that are known. */
+  end(task: Task): Promise<void> {
+    this.running.delete(task);
+    return this.turnOf(this.nextPosition++);
   }
 
   /**

@@ -13,7 +13,12 @@ import { LARGE_VALUES_LEVEL } from "../../base/levels.ts";
 
 export type Call = Partial<StepCall> & Pick<StepCall, "kind" | "name">;
 
-export const NO_FIELDS: Omit<StepCall, "kind" | "name"> = {
+export const NO_FIELDS: Readonly<StepCall> = {
+  sharePartition: 0,
+  offset: 0,
+  delivery: 0,
+  kind: "step",
+  name: "",
   value: null,
   runMs: 0,
   sequence: 0,
@@ -32,6 +37,11 @@ export const NO_FIELDS: Omit<StepCall, "kind" | "name"> = {
   knowsLargeValues: false,
   upload: null,
 };
+
+/** All requests have one shape, because V8 needs kilobytes for a spread that other fields follow. */
+export function requestOf(call: Call): StepCall {
+  return Object.assign({ ...NO_FIELDS }, call);
+}
 
 /** A handler's `catch` would swallow an exception, so a wait that ends the run never settles. */
 export function never(): Promise<never> {

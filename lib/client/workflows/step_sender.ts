@@ -46,22 +46,26 @@ export class StepSender {
   constructor(private readonly access: PartitionRequests, private readonly group: string) {}
 
   /** Resolves with the coordinator's response. It outlasts a failover and a full disk. */
-  async store(request: StepRequest, isAbandoned: () => boolean): Promise<StepResponse> {
-    for (;;) {
-      const response = await new Promise<StepResponse>((resolve, reject) => {
-        const step = { request, isAbandoned, resolve, reject };
-        // The check of children needs other servers, and must not delay the steps of other jobs.
-        // Nor must they share the refusal of an older server, which later options get.
-        const isAlone = request.kind === "children" || request.sendsWithSave ||
-          (request.refuseLate && !this.knowsRefuseLate);
-        if (isAlone) return void this.sendAll([step]);
-        this.pending.push(step);
-        this.schedule();
-      });
-      if (request.refuseLate && response.status === "suspended") this.knowsRefuseLate = true;
-      if (!TRANSIENT_CODES.has(response.error?.code)) return response;
-      await sleep(this.access.clock, RETRY_DELAY_MS);
-    }
+  store(request: StepRequest, isAbandoned: () => boolean): Promise<StepResponse> {
+    return new Promise((resolve, reject) =>
+      this.enqueue({ request, isAbandoned, resolve, reject })
+    );
+  }
+
+  private enqueue(step: PendingStep): void {
+    const { kind, sendsWithSave, refuseLate } = step.request;
+    // The check of children needs other servers, and must not delay the steps of other jobs.
+    // Nor must they share the refusal of an older server, which later options get.
+    const isAlone = kind === "children" || sendsWithSave || (refuseLate && !this.knowsRefuseLate);
+    if (isAlone) return void this.sendAll([step]);
+    this.pending.push(step);
+    this.schedule();
+  }
+
+  private receive(step: PendingStep, response: StepResponse): void {
+    if (step.request.refuseLate && response.status === "suspended") this.knowsRefuseLate = true;
+    if (!TRANSIENT_CODES.has(response.error?.code)) step.resolve(response);
+    else this.access.clock.after(RETRY_DELAY_MS, () => this.enqueue(step));
   }
 
   private schedule(): void {
@@ -100,7 +104,7 @@ export class StepSender {
           request,
           REQUEST_TIMEOUT_MS,
         );
-        response.steps.forEach((one, at) => remaining[at].resolve(one));
+        response.steps.forEach((one, at) => this.receive(remaining[at], one));
         remaining = remaining.slice(response.steps.length);
       } catch (thrown) {
         const error = toTrilogError(thrown);

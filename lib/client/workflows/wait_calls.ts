@@ -10,7 +10,7 @@ import type { RaceWatch } from "./race_watch.ts";
 import { endedError, type OpenWait, type RunState } from "./run_state.ts";
 import type { StepCall } from "./step_host.ts";
 import { type EndedStep, invalidCall, otherKindError } from "./step_names.ts";
-import { type Call, never, NO_FIELDS, patiently, resultOf, storable } from "./step_requests.ts";
+import { type Call, never, patiently, requestOf, resultOf, storable } from "./step_requests.ts";
 import type { ChildOutcome, ChildrenOptions, ReceivedSignal } from "./step_types.ts";
 import * as waits from "./waits.ts";
 import { parsedJson, validated } from "../jobs/job_json.ts";
@@ -192,7 +192,8 @@ export class WaitCalls {
     if (state.version.isCancelling) return await state.releaseAt(call.name);
     state.requireAttempt();
     if (state.requested !== null) throw endedError();
-    const request = { ...NO_FIELDS, ...call, messages };
+    const request = requestOf(call);
+    request.messages = messages;
     const sent = state.version.send(request);
     state.sentWait = sent.then(
       ({ status }) => status === "suspended",
@@ -214,7 +215,7 @@ export class WaitCalls {
   }
 
   private adviseSuspended(wait: StepCall): void {
-    const { advice, caughtSteps, onSuspended } = this.state;
+    const { advice, caughtSteps, setup: { onSuspended } } = this.state;
     for (const step of caughtSteps) advice.suspendedAfterFailure(step);
     advice.suspendedIn(wait);
     onSuspended?.();

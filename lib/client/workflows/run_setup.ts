@@ -1,0 +1,40 @@
+/** This module holds the little that a run has before the first call of its handler builds its state. */
+
+import type { AttemptTrace } from "../tracing/attempt_trace.ts";
+import type { FailedStep } from "./failed_steps.ts";
+import type { MessageList } from "./message_list.ts";
+import { Scope } from "./message_scopes.ts";
+import { QueueAdvice, StepAdvice } from "./step_advice.ts";
+import type { StepHost } from "./step_host.ts";
+
+/** What the handler has returned or thrown, or the step of a workflow that needs another run. */
+export type Ending = { readonly output: unknown } | {
+  readonly error: unknown;
+  readonly step?: FailedStep;
+};
+
+const UNDECLARED = new QueueAdvice();
+
+export class RunSetup {
+  /** The spans of this attempt, or null if the client does not trace. */
+  trace: AttemptTrace | null = null;
+  /** Creates the topics of messages before they are stored. */
+  prepareTopics: ((list: MessageList) => Promise<void> | void) | null = null;
+  /** Is called when a wait has suspended the job. */
+  onSuspended: (() => void) | null = null;
+  /** Ends the wait for the handler. It is null until the handler runs, and only its first call counts. */
+  endRun: ((ending: Ending) => void) | null = null;
+  advice: StepAdvice;
+  isWorkflow = false;
+  /** The scope of the handler outside its steps. */
+  readonly scope: Scope = new Scope();
+
+  constructor(readonly host: StepHost) {
+    this.advice = new StepAdvice(host, UNDECLARED);
+  }
+
+  /** Returns the result of the handler or of a step in a form that may await the worker's `stop`. */
+  followed(result: unknown): unknown {
+    return this.host.job.calls?.follow(result) ?? result;
+  }
+}
