@@ -334,17 +334,20 @@ export class JobPrefetcher {
     call.offset = delivered.offset;
     call.delivery = delivered.delivery;
     call.knowsLargeValues = this.storesLargeValues;
-    return this.steps.store(call, job, () => this.failure !== null || job.isGivenUp)
-      .then((response) => this.applyStepResponse(delivered, job, call, response));
+    return this.steps.store(
+      call,
+      job,
+      () => this.failure !== null || job.isGivenUp,
+      (response) => this.applyStepResponse(delivered, job, call, response),
+    );
   }
 
   private applyStepResponse(
     delivered: WorkJob,
     job: Job,
     call: StepCall,
-    response: StepResponse,
-  ): StepResponse {
-    const { status, attempt } = response;
+    { status, attempt }: StepResponse,
+  ): void {
     if (status === "stored") {
       if (attempt !== job.attempt) {
         for (const one of [delivered, job]) Object.assign(one, { attempt });
@@ -352,13 +355,12 @@ export class JobPrefetcher {
       if (call.restartsTimeout) job.timeout?.restart();
     }
     if (status === "fenced") this.runningJobs.abortLost(delivered);
-    if (status !== "suspended") return response;
+    if (status !== "suspended") return;
     this.leasedJobs.delete(delivered);
     this.runningJobs.remove(delivered);
     this.progress.remove(delivered);
     job.markSuspended();
     if (this.isStopped) void this.leave();
-    return response;
   }
 
   /**

@@ -42,26 +42,47 @@ export class WorkerSteps {
     return this.withoutTimeout(delivered, null, read);
   }
 
-  /** Resolves with the coordinator's response, whose `value` is the stored one even if it is large. */
-  async store(request: StepRequest, job: Job, isAbandoned: () => boolean): Promise<StepResponse> {
+  /**
+   * Resolves with the coordinator's response, whose `value` is the stored one even if it is large.
+   * `onResponse` receives it first.
+   */
+  async store(
+    request: StepRequest,
+    job: Job,
+    isAbandoned: () => boolean,
+    onResponse: (response: StepResponse) => void,
+  ): Promise<StepResponse> {
+    let response;
     try {
-      let response = needsUpload(request) ? null : await this.sender.store(request, isAbandoned);
+      response = needsUpload(request) ? null : await this.sender.store(request, isAbandoned);
       while (response === null || response.error?.code === "upload_needed") {
         const uploaded = await this.upload(request, job, isAbandoned);
         // One more `await` behind the response would let the later steps of its batch overtake it.
         response = await this.sender.store(uploaded, isAbandoned);
       }
-      if (!response.largeValue) return response;
-      // A repeated request can find its own value moved. Reading it would let later steps overtake it.
-      if (!this.jobsInDoubt.has(job)) return { ...response, value: request.value };
-      const value = { name: request.name, ...response.largeValue };
-      const { texts, stop } = await this.transfers.read({ job: request, isAbandoned }, [value]);
-      if (stop?.status === "lost") throw lostValueError(stop.name);
-      return stop === null ? { ...response, value: texts.get(value.name)! } : FENCED;
+      if (response.largeValue) {
+        // A repeated request can find its own value moved. Reading it would let later steps overtake it.
+        response = this.jobsInDoubt.has(job)
+          ? await this.withStoredValue(request, response, isAbandoned)
+          : { ...response, value: request.value };
+      }
     } catch (thrown) {
       this.jobsInDoubt.add(job);
       throw toTrilogError(thrown);
     }
+    onResponse(response);
+    return response;
+  }
+
+  private async withStoredValue(
+    request: StepRequest,
+    response: StepResponse,
+    isAbandoned: () => boolean,
+  ): Promise<StepResponse> {
+    const value = { name: request.name, ...response.largeValue! };
+    const { texts, stop } = await this.transfers.read({ job: request, isAbandoned }, [value]);
+    if (stop?.status === "lost") throw lostValueError(stop.name);
+    return stop === null ? { ...response, value: texts.get(value.name)! } : FENCED;
   }
 
   private upload(request: StepRequest, job: Job, isAbandoned: () => boolean) {

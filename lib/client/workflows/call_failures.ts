@@ -25,7 +25,8 @@ interface Failure extends WatchedCall {
 
 export class CallFailures {
   private readonly failures: Failure[] = [];
-  private readonly positions = new WeakMap<object, number>();
+  /** It is built for the first error, because the collector spends time on each weak map. */
+  private positions: WeakMap<object, number> | null = null;
   private count = 0;
   /** The failure to which the handler is reacting in this turn. */
   private latest: Failure | null = null;
@@ -44,7 +45,7 @@ export class CallFailures {
 
   noteError(call: WatchedCall, error: unknown, isLate: boolean): void {
     const position = this.count++;
-    if (error instanceof Object) this.positions.set(error, position);
+    if (error instanceof Object) (this.positions ??= new WeakMap()).set(error, position);
     this.latest = null;
     if (call.race.isObserved && !(error instanceof PermanentError)) return;
     const failure = { ...call, error, position, isLate, isCaught: call.race.catchesErrors };
@@ -55,7 +56,7 @@ export class CallFailures {
   }
 
   isFromCall(error: unknown): boolean {
-    return this.positions.has(error as object);
+    return this.positions?.has(error as object) ?? false;
   }
 
   /** Returns a step's `PermanentError` that `thrown`, the attempt's error, has kept from the handler. */
@@ -74,8 +75,8 @@ export class CallFailures {
   }
 
   private overtakenBy(thrown: unknown): Failure[] {
-    const first = this.positions.get(thrown as object) ??
-      this.positions.get((thrown as Error | null)?.cause as object) ?? Infinity;
+    const first = this.positions?.get(thrown as object) ??
+      this.positions?.get((thrown as Error | null)?.cause as object) ?? Infinity;
     return this.failures.filter(({ error, race, isInStep, isCaught, isLate, ...at }) => {
       if (!(error instanceof PermanentError) || isInStep) return false;
       const isOvertaken = isLate || (at.failuresBefore <= first && first < at.position);

@@ -40,7 +40,6 @@ export type RunHooks = Pick<RunSetup, "trace" | "prepareTopics" | "onSuspended" 
 interface RunParts {
   readonly state: RunState;
   readonly steps: StepCalls;
-  readonly cursors: CursorCalls;
   readonly waits: WaitCalls;
   readonly ending: RunEnding;
   readonly waived: string[];
@@ -50,6 +49,7 @@ export class JobSteps {
   private readonly setup: RunSetup;
   /** It is null while the job has stored nothing and its handler has called nothing. */
   private built: RunParts | null = null;
+  private cursorCalls: CursorCalls | null = null;
   private isDoneWithoutCalls = false;
   private input: StandardSchema<unknown, unknown> | undefined;
   private callCount = 0;
@@ -79,6 +79,10 @@ export class JobSteps {
     return this.built ??= this.build([]);
   }
 
+  private get cursors(): CursorCalls {
+    return this.cursorCalls ??= new CursorCalls(this.parts.state);
+  }
+
   private build(delivered: readonly DeliveredStep[]): RunParts {
     const state = new RunState(this.setup, delivered);
     const ending = new RunEnding(state);
@@ -86,7 +90,6 @@ export class JobSteps {
     return {
       state,
       steps: new StepCalls(state),
-      cursors: new CursorCalls(state),
       waits: new WaitCalls(state),
       ending,
       waived: [],
@@ -103,8 +106,8 @@ export class JobSteps {
 
   /** The names that the handler has used so far, for the report of a replay. */
   get usage(): Record<"called" | "waived" | "cursorsOutsideSteps", readonly string[]> {
-    const { state: { names: { called } }, waived, cursors } = this.parts;
-    return { called, waived, cursorsOutsideSteps: [...cursors.outsideSteps] };
+    const { state: { names: { called } }, waived } = this.parts;
+    return { called, waived, cursorsOutsideSteps: [...this.cursors.outsideSteps] };
   }
 
   /** Resolves when the handler has received every stored result that it has asked for. */
@@ -200,11 +203,13 @@ export class JobSteps {
   step(name: string, run: StepFunction, options?: StepOptions): Promise<unknown> {
     const { steps, waits } = this.parts;
     const race = new RaceWatch(waits.noteConsumerOfStep);
+    let result;
     try {
-      return this.watched(name, steps.step(name, run, options, race), race);
+      result = steps.step(name, run, options, race);
     } catch (thrown) {
-      return this.watched(name, Promise.reject(thrown), race);
+      result = Promise.reject(thrown);
     }
+    return this.watched(name, result, race);
   }
 
   waive(name: string): boolean {
@@ -224,11 +229,11 @@ export class JobSteps {
   }
 
   save(name: string, value: unknown, options: SaveOptions<Destination> = {}): Promise<void> {
-    return this.parts.cursors.save(name, value, options);
+    return this.cursors.save(name, value, options);
   }
 
   saved(name: string): unknown {
-    return this.parts.cursors.saved(name);
+    return this.cursors.saved(name);
   }
 
   send(topic: Destination, value: unknown, options: SendOptions): void {

@@ -6,7 +6,6 @@
 import { TrilogError } from "../../base/errors.ts";
 import { printable, visible } from "../../base/text/visible.ts";
 import type { SentMessage } from "../../protocol/jobs/job_messages.ts";
-import type { StepResponse } from "../../protocol/jobs/job_steps.ts";
 import type { AttemptTrace } from "../tracing/attempt_trace.ts";
 import type { Requeue } from "../workers/job.ts";
 import { CallFailures } from "./call_failures.ts";
@@ -89,7 +88,7 @@ export class RunState {
     // A job that dies still updates this cursor, although its run is over.
     const deferred = new DeferredFailures(
       cursor?.value,
-      async (text) => resultOf(host, await this.send(this.saveOf(FAILURES_CURSOR, text), [])),
+      (text) => this.write(this.saveOf(FAILURES_CURSOR, text), []),
     );
     this.failed = new FailedSteps(deferred, (name, error) => this.storeFailure(name, error));
     const ofEarlierRuns = steps.filter(({ name }) => !host.givenSteps?.has(name));
@@ -176,7 +175,20 @@ export class RunState {
   }
 
   /** Starts something that must be stored before the job is suspended or its attempt ends. */
-  async start<Value>(name: string, task: Task, run: () => Promise<Value>): Promise<Value> {
+  start<Value>(name: string, task: Task, run: () => Promise<Value>): Promise<Value> {
+    if (this.sentWait !== null) return this.startAfterWait(name, task, run);
+    const hasEnded = this.host.job.endReason !== null || this.mistake !== null || this.isOver;
+    // Only a step that is still to be stored may make further calls.
+    if (hasEnded || this.scopes.hasCallerGivenUp) return this.refuseStart();
+    const storing = this.failed.store();
+    return this.order.run(task, storing === null ? run : () => storing.then(run));
+  }
+
+  private async startAfterWait<Value>(
+    name: string,
+    task: Task,
+    run: () => Promise<Value>,
+  ): Promise<Value> {
     while (this.sentWait !== null) {
       if (!await this.sentWait) continue;
       this.warn(
@@ -185,22 +197,16 @@ export class RunState {
       );
       return never();
     }
+    return await this.start(name, task, run);
+  }
+
+  private async refuseStart(): Promise<never> {
     // A loop that catches the errors of an ended attempt would otherwise block the event loop.
     if (this.host.job.endReason !== null) await this.order.turnOf(Infinity);
     if (this.mistake !== null) throw this.mistake.error;
     this.requireAttempt();
-    // Only a step that is still to be stored may make further calls.
-    if (this.scopes.hasCallerGivenUp) {
-      await this.nextTurn();
-      throw endedError();
-    }
-    const storing = this.failed.store();
-    this.order.begin(task);
-    try {
-      return await (storing === null ? run() : storing.then(run));
-    } finally {
-      await this.order.end(task);
-    }
+    await this.nextTurn();
+    throw endedError();
   }
 
   nextTurn(): Promise<void> {
@@ -296,14 +302,14 @@ export class RunState {
     while (this.sentWait !== null) if (await this.sentWait) return never();
     if (this.mistake?.mayBeInStep) throw this.mistake.error;
     this.requireAttempt();
-    return resultOf(this.host, await this.send(call, this.traced(list.messages)));
+    return await this.write(call, this.traced(list.messages));
   }
 
-  private send(call: Call, messages: readonly SentMessage[]): Promise<StepResponse> {
+  private write(call: Call, messages: readonly SentMessage[]): Promise<unknown> {
     const request = requestOf(call);
     request.messages = messages;
     request.restartsTimeout = this.isWorkflow;
-    return this.version.send(request);
+    return this.version.send(request, resultOf);
   }
 
   private async storeFailure(name: string, error: StepFailure): Promise<void> {

@@ -33,21 +33,25 @@ export class RunVersion {
   /** Keeps the job from older workers before a step has its effect. Returns null if that is done. */
   store(): Promise<unknown> | null {
     if (this.isStored) return null;
-    return this.storing ??= this.send(requestOf({ kind: "version", name: "" }))
-      .then((response) => resultOf(this.host, response));
+    return this.storing ??= this.send(requestOf({ kind: "version", name: "" }), resultOf);
   }
 
-  send(call: StepCall): Promise<StepResponse> {
+  /** Resolves with what `read` makes of the response. */
+  send<Value>(
+    call: StepCall,
+    read: (host: StepHost, response: StepResponse) => Value,
+  ): Promise<Value> {
     const { host } = this;
-    if (!host.versioned) return host.store(call);
-    // A rollback must still reach a job that this worker has only replayed.
-    const isReplay = this.uncalled.hasRequired ||
-      (this.isStrict && this.kindOfOpenWait(call.name) === call.kind);
-    const version = call.version = isReplay ? 0 : host.workerVersion!;
+    if (host.versioned) {
+      // A rollback must still reach a job that this worker has only replayed.
+      const isReplay = this.uncalled.hasRequired ||
+        (this.isStrict && this.kindOfOpenWait(call.name) === call.kind);
+      call.version = isReplay ? 0 : host.workerVersion!;
+    }
     return host.store(call).then((response) => {
-      this.isStored ||= version > 0 && response.status === "stored";
-      if (response.isCancelling) this.isCancelling = host.job.isDraining = true;
-      return response;
+      this.isStored ||= call.version > 0 && response.status === "stored";
+      if (host.versioned && response.isCancelling) this.isCancelling = host.job.isDraining = true;
+      return read(host, response);
     });
   }
 }

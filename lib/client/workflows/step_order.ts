@@ -45,21 +45,31 @@ export class StepOrder<Task> {
 
   /** Resolves in a turn of its own, once no result with a lower position is waiting. */
   turnOf(position: number): Promise<void> {
-    return new Promise((deliver) => {
-      const before = this.ready.findLastIndex((other) => other.position < position);
-      this.ready.splice(before + 1, 0, { position, deliver });
-      this.scheduleTurn();
+    return new Promise((deliver) => this.enqueue(position, deliver));
+  }
+
+  /** Runs a task. Its value or its error follows all results that are known when it ends. */
+  run<Value>(task: Task, work: () => Promise<Value>): Promise<Value> {
+    this.running.add(task);
+    return new Promise((resolve, reject) => {
+      const fail = (error: unknown) => this.end(task, () => reject(error));
+      try {
+        work().then((value) => this.end(task, () => resolve(value)), fail);
+      } catch (thrown) {
+        fail(thrown);
+      }
     });
   }
 
-  begin(task: Task): void {
-    this.running.add(task);
+  private end(task: Task, deliver: () => void): void {
+    this.running.delete(task);
+    this.enqueue(this.nextPosition++, deliver);
   }
 
-  /** Resolves in the turn of the task's value or error, which follows all results that are known. */
-  end(task: Task): Promise<void> {
-    this.running.delete(task);
-    return this.turnOf(this.nextPosition++);
+  private enqueue(position: number, deliver: () => void): void {
+    const before = this.ready.findLastIndex((other) => other.position < position);
+    this.ready.splice(before + 1, 0, { position, deliver });
+    this.scheduleTurn();
   }
 
   /**

@@ -116,8 +116,9 @@ export class StepSender {
 }
 
 function bytesOf({ name, value, error, signals, messages, endMessages }: StepRequest): number {
-  const texts = [name, value ?? "", error?.name ?? "", error?.message ?? "", ...signals];
+  const errorLength = error === null ? 0 : error.name.length + error.message.length;
+  const length = name.length + (value?.length ?? 0) + errorLength + signals.join("").length;
   // A UTF-16 code unit takes at most three bytes.
-  return texts.reduce((sum, { length }) => sum + 8 + 3 * length, STEP_OVERHEAD_BYTES) +
+  return STEP_OVERHEAD_BYTES + 8 * (4 + signals.length) + 3 * length +
     2 * (bytesOfAllSent(messages) + bytesOfAllSent(endMessages?.map(({ message }) => message)));
 }

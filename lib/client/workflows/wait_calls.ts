@@ -194,7 +194,7 @@ export class WaitCalls {
     if (state.requested !== null) throw endedError();
     const request = requestOf(call);
     request.messages = messages;
-    const sent = state.version.send(request);
+    const sent = state.version.send(request, (_, response) => response);
     state.sentWait = sent.then(
       ({ status }) => status === "suspended",
       ignoreBecause("the wait's caller gets the error", false),

@@ -134,6 +134,57 @@ const stepRequestFields = t.record({
   knowsLargeValues: t.since(LARGE_VALUES_LEVEL, t.flag, false),
   /** The value that has been uploaded for a step, which then has no `value`. */
   upload: largeValueField,
+}, {
+  toList: (
+    one,
+  ) => [
+    one.sharePartition,
+    one.offset,
+    one.delivery,
+    one.kind,
+    one.name,
+    one.value,
+    one.runMs,
+    one.sequence,
+    one.forMs,
+    one.untilMs,
+    one.signals,
+    one.messages,
+    one.sendsWithSave,
+    one.repairable,
+    one.error,
+    one.restartsTimeout,
+    one.reportsPermanent,
+    one.version,
+    one.endMessages,
+    one.refuseLate,
+    one.knowsLargeValues,
+    one.upload,
+  ],
+  fromList: (values) => ({
+    sharePartition: values[0],
+    offset: values[1],
+    delivery: values[2],
+    kind: values[3],
+    name: values[4],
+    value: values[5],
+    runMs: values[6],
+    sequence: values[7],
+    forMs: values[8],
+    untilMs: values[9],
+    signals: values[10],
+    messages: values[11],
+    sendsWithSave: values[12],
+    repairable: values[13],
+    error: values[14],
+    restartsTimeout: values[15],
+    reportsPermanent: values[16],
+    version: values[17],
+    endMessages: values[18],
+    refuseLate: values[19],
+    knowsLargeValues: values[20],
+    upload: values[21],
+  }),
 });
 export type StepRequest = t.Decoded<typeof stepRequestFields>;
 
@@ -176,6 +227,27 @@ const stepResponse = t.record({
   isCancelling: t.since(WORKFLOW_VERSIONS_LEVEL, t.flag, false),
   /** With `stored`, the step's value if it is on the disk. `value` is then null. */
   largeValue: largeValueField,
+}, {
+  toList: (
+    one,
+  ) => [
+    one.status,
+    one.value,
+    one.attempt,
+    one.error,
+    one.failure,
+    one.isCancelling,
+    one.largeValue,
+  ],
+  fromList: (values) => ({
+    status: values[0],
+    value: values[1],
+    attempt: values[2],
+    error: values[3],
+    failure: values[4],
+    isCancelling: values[5],
+    largeValue: values[6],
+  }),
 });
 export type StepResponse = t.Decoded<typeof stepResponse>;
 
