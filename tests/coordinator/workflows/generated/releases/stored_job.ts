@@ -77,7 +77,8 @@ export class StoredJob {
   deliver(version: number) {
     const { record, machine, owner, offset, nowMs } = this;
     const [worker, round] = [{ version, knowsFailures: true }, { nowMs, changes: { add() {} } }];
-    if (new PostponedJobs(machine).postpone(worker, owner, offset, round)) return null;
+    const message = { offset, key: null, headers: [] };
+    if (new PostponedJobs(machine).postpone(worker, owner, message, round)) return null;
     this.state = "leased";
     this.deliveryId += 1;
     return {
