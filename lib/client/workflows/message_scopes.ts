@@ -73,7 +73,6 @@ interface RequeueCall {
 const context = new AsyncLocalStorage<Scope>();
 
 export class MessageScopes {
-  private readonly openSteps = new Set<Scope>();
   /** The steps whose messages are neither stored nor discarded yet. */
   private readonly unstoredSteps = new Set<Scope>();
   /** The calls by the values that they have returned. */
@@ -89,8 +88,14 @@ export class MessageScopes {
     return scope?.attempt === this.attempt ? scope : WITHOUT_CONTEXT;
   }
 
+  /** The steps whose functions are running. */
+  private get openSteps(): Scope[] {
+    return [...this.unstoredSteps].filter(({ state }) => state === "open");
+  }
+
   get hasRunningSteps(): boolean {
-    return this.openSteps.size > 0;
+    for (const { state } of this.unstoredSteps) if (state === "open") return true;
+    return false;
   }
 
   get hasUnstoredSteps(): boolean {
@@ -98,13 +103,12 @@ export class MessageScopes {
   }
 
   get runningStepNames(): string[] {
-    return Array.from(this.openSteps, ({ stepName }) => stepName!);
+    return this.openSteps.map(({ stepName }) => stepName!);
   }
 
   /** Returns the scope of a step that begins. It ends with `noteStored` or `noteFailure`. */
   open(stepName: string): Scope {
     const scope = new Scope(this.attempt, stepName, openScopeOf(this.caller));
-    this.openSteps.add(scope);
     this.unstoredSteps.add(scope);
     return scope;
   }
@@ -114,7 +118,6 @@ export class MessageScopes {
     const call = this.requeues.get(value);
     if (call !== undefined) call.scope = scope;
     scope.state = "returned";
-    this.openSteps.delete(scope);
   }
 
   noteStored(scope: Scope): void {
@@ -124,7 +127,6 @@ export class MessageScopes {
   /** Records that the function of a step has thrown, or that its value could not be stored. */
   noteFailure(scope: Scope): void {
     scope.state = "threw";
-    this.openSteps.delete(scope);
     this.unstoredSteps.delete(scope);
     this.warnAboutDiscarded([scope]);
   }
@@ -135,7 +137,7 @@ export class MessageScopes {
    */
   giveUp(requeue: Requeue, isOfStep: boolean): object {
     const value = {};
-    const scope = this.openSteps.size === 0 ? this.attempt : openScopeOf(this.caller);
+    const scope = this.hasRunningSteps ? openScopeOf(this.caller) : this.attempt;
     this.requeues.set(value, { requeue, isOfStep, scope });
     return value;
   }
@@ -169,11 +171,11 @@ export class MessageScopes {
 
   /** Returns the scope that `job.send` means. Throws `invalid_argument` if that is ambiguous. */
   implied(): Scope {
-    const { openSteps, caller } = this;
+    const { caller } = this;
     if (caller instanceof Scope && (caller.place !== "unknown" || caller.hasTimedOut)) {
       return caller;
     }
-    const [first = this.attempt, second] = openSteps;
+    const [first = this.attempt, second] = this.openSteps;
     if (second === undefined) return first;
     const reason = `job.send was called through a limiter, a pool or a callback while steps ` +
       `${visible(first.stepName!)} and ${visible(second.stepName!)} were running. Use the send ` +

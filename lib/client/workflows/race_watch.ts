@@ -108,6 +108,8 @@ Object.defineProperty(WatchedPromise.prototype, "constructor", {
 
 /** Observes what a handler does with the promise of one step. */
 export class RaceWatch {
+  /** Whether the handler has received the value or the error of a workflow's step. */
+  isFinished = false;
   private readonly usage = new Usage();
   private readonly reactions = this.usage.reactions;
   private consumerListener: (() => void) | null = null;

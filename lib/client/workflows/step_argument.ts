@@ -40,7 +40,8 @@ export function stepArgument(
   sendAtEnd: WorkflowStep["sendAtEnd"],
   timeout: Source["timeout"],
 ): WorkflowStep {
-  const step = { send, [SOURCE]: () => ({ job, name, timeout }) };
+  const source = () => ({ job, name, timeout });
+  const step = { send, [SOURCE]: source };
   Object.defineProperty(step, "idempotencyKey", KEY_PROPERTY);
   Object.defineProperty(step, "sendAtEnd", { configurable: true, value: sendAtEnd });
   return Object.defineProperty(step, "signal", SIGNAL_PROPERTY) as typeof step & WorkflowStep;

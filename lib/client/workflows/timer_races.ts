@@ -7,9 +7,7 @@ import type { RaceWatch } from "./race_watch.ts";
 import type { StepClock } from "./step_order.ts";
 
 export class TimerRaces {
-  /** The steps that have begun, and whose value or error the handler has not received. */
-  private readonly unfinished = new Set<RaceWatch>();
-  /** Those of them that may be in a race. */
+  /** The unfinished steps that may be in a race. */
   private readonly combined = new Set<RaceWatch>();
   /** The number of results whose turn has not ended. */
   private openTurns = 0;
@@ -20,16 +18,13 @@ export class TimerRaces {
   constructor(private readonly clock: StepClock) {}
 
   begin(race: RaceWatch): void {
-    this.unfinished.add(race);
     if (race.hasConsumer) return void this.combined.add(race);
     // The calls of the turn in which a race begins are no reaction to its timer.
-    race.onConsumer(() =>
-      this.clock.nextTurn(() => this.unfinished.has(race) && this.combined.add(race))
-    );
+    race.onConsumer(() => this.clock.nextTurn(() => race.isFinished || this.combined.add(race)));
   }
 
   end(race: RaceWatch): void {
-    this.unfinished.delete(race);
+    race.isFinished = true;
     if (this.combined.delete(race)) this.wakeCalls();
   }
 
