@@ -7,7 +7,12 @@ import { withHarness } from "../../tools/harness/harness.ts";
 import { findProgram } from "../../tools/harness/programs.ts";
 import { skipUnlessLinux } from "../../tools/harness/skipping.ts";
 
-const sample = (waitsMs, allocatedBytes = NaN) => ({ waitsMs, processorMs: 6, allocatedBytes });
+const sample = (waitsMs, allocatedBytes = NaN) => ({
+  waitsMs,
+  elapsedMs: 500,
+  processorMs: 6,
+  allocatedBytes,
+});
 
 Deno.test("a figure covers the jobs of all starts, and is followed by their range", () => {
   assertEquals(figureCells([sample([1, 2, 3], 3_000), sample([4, 5, 90], 9_000)]), [
@@ -15,15 +20,16 @@ Deno.test("a figure covers the jobs of all starts, and is followed by their rang
     "90.0 (3.00 to 90.0)",
     "2.00 (2.00 to 2.00)",
     "2.00 (1.00 to 3.00)",
+    "6.00 (6.00 to 6.00)",
   ]);
 });
 
 Deno.test("both forms of this build are divided by every other system", () => {
   const results = new Map([["a", [sample([2], 8)]], ["b", [sample([1], 2)]], ["c", [sample([4])]]]);
   assertEquals(ratioRows(results, ["a", "b"]), [
-    ["a ÷ c", "0.50", "0.50", "1.00", ""],
-    ["b ÷ a", "0.50", "0.50", "1.00", "0.25"],
-    ["b ÷ c", "0.25", "0.25", "1.00", ""],
+    ["a ÷ c", "0.50", "0.50", "1.00", "", "1.00"],
+    ["b ÷ a", "0.50", "0.50", "1.00", "0.25", "1.00"],
+    ["b ÷ c", "0.25", "0.25", "1.00", "", "1.00"],
   ]);
 });
 

@@ -39,7 +39,8 @@ import {
   refuse,
   report,
 } from "./figures.ts";
-import { type OpenQueue, openWorkflow, trilogJobs } from "./job_queues.ts";
+import { trilogJobs } from "./job_queues.ts";
+import { type OpenQueue, openQueueWithSteps, openWorkflow } from "./open_queue.ts";
 import { concurrentAdds, delayedJobs, failovers, type Round } from "./jobs/build_loads.ts";
 import { singleJobs } from "./jobs/everyday.ts";
 import { pythonAdds, pythonWorker, shortCommands } from "./jobs/script_loads.ts";
@@ -91,7 +92,7 @@ const LOADS: Record<string, Load> = {
   steps: {
     rows: ["steps a second"],
     async start(harness, library) {
-      const { run } = await trilogSteps(harness, STEPS_MS, library);
+      const { run } = await trilogSteps(harness, STEPS_MS, library, openQueueWithSteps);
       return async () => [await run(CONCURRENCY)];
     },
   },
@@ -105,7 +106,7 @@ const LOADS: Record<string, Load> = {
   children: {
     rows: ["ms for a parent with 1,000 children"],
     async start(harness, library) {
-      const { run } = await trilogChildren(harness, library);
+      const { run } = await trilogChildren(harness, library, openQueueWithSteps);
       return async () => [await run(CONCURRENCY)];
     },
   },

@@ -56,6 +56,11 @@ export async function bundleLibrary(harness: Harness, { folder }: Build): Promis
   return library;
 }
 
+/** Returns the name of a build in a table of the manual that also has an earlier release. */
+export function titleAmong(builds: readonly Build[], build: Build): string {
+  return build === builds[0] ? "trilog" : releaseTitle(build);
+}
+
 /** Returns the name of a build in a table of the manual, where a folder's name would mean nothing. */
 export function releaseTitle({ title, version }: Build): string {
   return title === CONTROL ? title : `trilog ${version}`;

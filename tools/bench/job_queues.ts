@@ -21,7 +21,10 @@ export interface JobQueue {
   fill(count: number): Promise<unknown>;
   /** Completes `count` jobs and returns the milliseconds from the first job to the last. */
   finish(count: number): Promise<number>;
-  /** Like `fill` and then `finish`, but each job has a result of 100 B that is kept. */
+  /**
+   * Like `fill` and then `finish`, but each job has a result of 100 B that is kept. trilog runs these
+   * jobs as a workflow with its defaults.
+   */
   finishWithResults?(count: number): Promise<number>;
   /**
    * Sends jobs one at a time. Returns, for each job, the milliseconds until its worker calls `done`
@@ -30,7 +33,8 @@ export interface JobQueue {
   measureLatency(
     count: number,
   ): Promise<{ readonly acknowledged: number[]; readonly committed?: number[] }>;
-  setEarlyDelivery?(isOn: boolean): Promise<unknown>;
+  /** Like `measureLatency`, with a workflow instead of a topic and its work group. */
+  measureWorkflowLatency?(count: number, earlyDelivery: boolean): Promise<number[]>;
   /** Has the workers receive each job, reject every hundredth with an error, and delay the rest. */
   failJobs?(count: number): Promise<unknown>;
   /**
@@ -99,12 +103,12 @@ export async function trilogJobs(harness: Harness, library = Client): Promise<Jo
     fill: (count) => load(bootstrap, TOPIC, JOB_BYTES, (sent) => sent >= count, library),
     finish: (count) => acknowledgeAll(client, count, (job) => job.done()),
     async finishWithResults(count) {
-      const queue = client.queue<string, string>("results");
+      const queue = client.workflow<string, string>("results", { version: 1 });
       await queue.addMany(Array.from({ length: count }, () => ({ data: PAYLOAD })));
       return await processAll(queue, count);
     },
     measureLatency: (count) => measureLatency(client, count),
-    setEarlyDelivery: (earlyDelivery) => client.jobs(GROUP).configure({ earlyDelivery }),
+    measureWorkflowLatency: (count, isEarly) => measureWorkflowLatency(client, count, isEarly),
     failJobs: (count) => failJobs(client, count),
     listFailedJobs: (count) => listFailedJobs(client, count),
     async scatter(count) {
@@ -253,14 +257,24 @@ async function measureLatency(client: Client, count: number) {
   return { acknowledged, committed };
 }
 
-export type OpenQueue = <Input, Result>(client: Client, name: string) => Queue<Input, Result>;
-
-/**
- * Each release gets the newest form that it has: a workflow with a version, one without, or a queue with
- * steps. None has a history, so that they compare.
- */
-export const openWorkflow: OpenQueue = (client, name) => {
-  if (client.workflow === undefined) return client.queue(name, { steps: true });
-  const hasVersions = "versions" in client.jobs(name);
-  return client.workflow(name, { history: false, ...hasVersions && { version: 1 } });
-};
+async function measureWorkflowLatency(client: Client, count: number, earlyDelivery: boolean) {
+  const name = earlyDelivery ? "early" : "single";
+  const queue = client.workflow<string>(name, {
+    version: 1,
+    ...earlyDelivery && { earlyDelivery },
+  });
+  const [sentMs, waitsMs]: number[][] = [[], []];
+  const handler = ({ data }: { data: string }) => void waitsMs.push(nowMs() - sentMs[Number(data)]);
+  const options = { concurrency: PREFETCH, prefetch: PREFETCH };
+  const workers = Array.from({ length: WORKERS }, () => queue.process(handler, options));
+  await Promise.all(workers.map(({ ready }) => ready));
+  await sleep(2_000);
+  for (let at = 0; at < count; at += 1) {
+    sentMs.push(nowMs());
+    void queue.add(String(at).padEnd(PAYLOAD.length));
+    await sleep(SINGLE_EVERY_MS);
+  }
+  await eventually("all jobs", () => waitsMs.length >= count || null, TIMEOUT_MS);
+  await Promise.all(workers.map((worker) => worker.stop()));
+  return waitsMs;
+}

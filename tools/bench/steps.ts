@@ -1,5 +1,5 @@
 /**
- * This benchmark (`deno task bench steps`) measures jobs with steps on three trilog servers: steps
+ * This benchmark (`deno task bench steps`) measures workflows on three trilog servers: steps
  * per second beside DBOS on PostgreSQL, a parent with 1,000 children beside BullMQ's flows, and the
  * cost of 100,000 sleeping jobs. It writes the comparisons into the manual, unless a system is
  * missing or the loads are scaled.

@@ -4,6 +4,7 @@
  * It then measures a backlog of a million jobs, a million that are due at random times, jobs whose
  * results are kept, a full table of results, idle queues, and everyday jobs on one server. The parts
  * one-job, results and everyday write tables in the manual, unless they have no peer or are scaled.
+ * Beside other systems, trilog runs workflows with their defaults.
  *
  *     --only PARTS       run only these of: queues, one-job, scattered, results, full-table,
  *                        idle-queues, everyday
@@ -59,7 +60,9 @@ const SETTLE_MS = scaled(20_000);
 const EARLY_TITLE = "trilog, with early delivery";
 const TITLES = {
   perSecond: "jobs finished per second",
-  acknowledged: "one job, until its worker has it: median / 99 % ms",
+  groupPerSecond: "the same with `client.work`",
+  waitMs: "one job, until its worker has it: median / 99 % ms",
+  acknowledged: "the same with `client.work`, as are all rows below",
   committed: "until its outcome is confirmed",
   before: "memory of all servers after that, MiB",
   fillSeconds: "a million waiting jobs: seconds to send them",
@@ -136,17 +139,23 @@ async function startWarm(system: System, harness: Harness): Promise<Subject> {
 async function measureSpeed(subjects: readonly Subject[]): Promise<void> {
   const results = await measureInterleaved(ROUNDS, subjects, async (subject) => {
     const count = FINISHED_JOBS[subject.kind === "peer" ? "peer" : "trilog"];
-    const perSecond = await jobsPerSecond(subject.queue, count);
-    const latency = await subject.queue.measureLatency(SINGLE_JOBS);
+    const { queue, kind } = subject;
+    const groupPerSecond = await jobsPerSecond(queue, count);
+    const latency = await queue.measureLatency(SINGLE_JOBS);
+    const perSecond = kind === "peer"
+      ? groupPerSecond
+      : count / await queue.finishWithResults!(count) * 1_000;
+    const waitMs = await queue.measureWorkflowLatency?.(SINGLE_JOBS, false) ?? latency.acknowledged;
     subject.idleSinceMs = nowMs();
-    const times = spread(latency.acknowledged, 0.99);
-    logProgress(subject, `${formatInteger(perSecond)} jobs/s, ${times} ms`);
-    return { perSecond, ...latency };
+    logProgress(subject, `${formatInteger(perSecond)} jobs/s, ${spread(waitMs, 0.99)} ms`);
+    return { perSecond, groupPerSecond, waitMs, ...latency };
   });
   for (const [at, rounds] of results.entries()) {
     const { figures } = subjects[at];
-    figures.perSecond = formatInteger(median(rounds.map(({ perSecond }) => perSecond)));
-    for (const name of ["acknowledged", "committed"] as const) {
+    for (const name of ["perSecond", "groupPerSecond"] as const) {
+      figures[name] = formatInteger(median(rounds.map((round) => round[name])));
+    }
+    for (const name of ["waitMs", "acknowledged", "committed"] as const) {
       const times = rounds.flatMap((round) => round[name] ?? []);
       if (times.length > 0) figures[name] = spread(times, 0.99);
     }
@@ -309,16 +318,17 @@ function compareResults(systems: Systems): Promise<void> {
 /** Measures the time until a worker has a single job, as the median of each round's median. */
 async function compareSingleJobs(systems: Systems): Promise<void> {
   await withSubjects(systems, async (subjects) => {
-    const variants = subjects.flatMap((subject): (Subject & { isEarly: boolean | null })[] =>
+    const variants = subjects.flatMap((subject): (Subject & { isEarly: boolean })[] =>
       subject.kind === "trilog"
         ? [{ ...subject, isEarly: false }, { ...subject, title: EARLY_TITLE, isEarly: true }]
-        : [{ ...subject, isEarly: null }]
+        : [{ ...subject, isEarly: false }]
     );
     const measure = async (variant: typeof variants[number]) => {
-      if (variant.isEarly !== null) await variant.queue.setEarlyDelivery!(variant.isEarly);
-      const { acknowledged } = await variant.queue.measureLatency(SINGLE_JOBS);
-      logProgress(variant, `${spread(acknowledged, 0.99)} ms`);
-      return median(acknowledged);
+      const { queue, isEarly } = variant;
+      const waitsMs = await queue.measureWorkflowLatency?.(SINGLE_JOBS, isEarly) ??
+        (await queue.measureLatency(SINGLE_JOBS)).acknowledged;
+      logProgress(variant, `${spread(waitsMs, 0.99)} ms`);
+      return median(waitsMs);
     };
     // V8 compiles the paths of single jobs during an unmeasured round.
     for (const variant of variants) await measure(variant);

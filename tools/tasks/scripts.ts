@@ -58,7 +58,7 @@ export const BENCHMARKS: Scripts = {
     script: "tools/bench/silence/run.ts",
     needsBinary: true,
     description: "measure how long clients wait when a server goes silent, beside NATS and etcd " +
-      "(--beside FOLDER, --only PART,...; five minutes)",
+      "(--beside FOLDER, --only PART,...; five minutes); writes tables of docs/figures.md",
   },
   "sites": {
     script: "tools/bench/sites/run.ts",
@@ -171,7 +171,8 @@ export const BENCHMARKS: Scripts = {
   "python": {
     script: "tools/bench/python/run.ts",
     description: "measure a Python worker's idle cost and processes, and compare it with Celery " +
-      "(--only idle, processes or celery); needs redis-server, and writes tables of docs/figures.md",
+      "(--only idle,processes,celery,adds --rounds N); needs redis-server, and writes tables of " +
+      "docs/figures.md",
   },
   "python-soak": {
     script: "tools/bench/python/soak.ts",
@@ -227,7 +228,15 @@ export const BENCHMARKS: Scripts = {
     script: "tools/bench/production/run.ts",
     needsBinary: true,
     description: "the main benchmark of jobs: three servers with TLS and delayed links, beside " +
-      "BullMQ, RabbitMQ and other checkouts ([FOLDER...] --only PART,... --loads 10@80:5); needs root",
+      "BullMQ, RabbitMQ and other checkouts ([FOLDER...] --only PART,... --loads 10@80:5); " +
+      "needs root, and writes tables of docs/figures.md",
+  },
+  "workflows": {
+    script: "tools/bench/workflows/run.ts",
+    needsBinary: true,
+    description:
+      "judge what a workflow costs beside a plain queue, BullMQ and the build in FOLDER " +
+      "(--rounds N --seconds N); needs root, and writes a table of docs/figures.md",
   },
   "clients": {
     script: "tools/bench/production/clients.ts",

@@ -7,7 +7,8 @@ import { COORDINATOR_TOPIC } from "../../../lib/protocol/mod.ts";
 import { type Harness, nowMs, sleep } from "../../harness/harness.ts";
 import { Servers } from "../../harness/servers.ts";
 import { median, quantileOf } from "../figures.ts";
-import { type OpenQueue, PAYLOAD, startServers } from "../job_queues.ts";
+import { PAYLOAD, startServers } from "../job_queues.ts";
+import type { OpenQueue } from "../open_queue.ts";
 
 /** Runs one round, and returns a figure for each row. */
 export type Round = () => Promise<readonly number[]>;

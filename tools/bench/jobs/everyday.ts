@@ -43,11 +43,15 @@ function withClients(harness: Harness, pid: number, ...args: (string | number)[]
   return { pid, producer: start(), worker: start() };
 }
 
-async function startTrilog(harness: Harness, build: Build): Promise<Subject> {
+async function startTrilog(
+  harness: Harness,
+  build: Build,
+  form: "workflow" | "plain",
+): Promise<Subject> {
   const library = await bundleLibrary(harness, build);
   const servers = new Servers(harness, 1);
   const { pid } = await servers.started(1);
-  return withClients(harness, pid, servers.addresses[0].split(":")[1], library);
+  return withClients(harness, pid, servers.addresses[0].split(":")[1], library, form);
 }
 
 function paced(rate: number, queues: number, count: number): Load {
@@ -84,13 +88,13 @@ function idle(queues: number, durationMs: number): Load {
   };
 }
 
-/** The figures are those of sequential calls, and then those of 200 jobs a second. */
+/** The figures are those of sequential calls to a plain queue, and then those of 200 jobs a second. */
 export async function singleJobs(
   harness: Harness,
   build: Build,
   scaled: EverydayOptions["scaled"],
 ): Promise<Round> {
-  const subject = await startTrilog(harness, build);
+  const subject = await startTrilog(harness, build, "plain");
   await subject.worker("work", 0);
   await sequential(scaled(WARMING_JOBS), scaled(WARMING_JOBS))(subject);
   return async () =>
@@ -139,7 +143,7 @@ export async function compareEverydayJobs(options: EverydayOptions): Promise<voi
   try {
     const subjects: Subject[] = [];
     for (const [at, build] of builds.entries()) {
-      subjects.push(await startTrilog(harnesses[at], build));
+      subjects.push(await startTrilog(harnesses[at], build, "workflow"));
     }
     const others = builds.slice(1).map(releaseTitle);
     if (bullmq !== null) {

@@ -6,7 +6,7 @@ import { pythonWithTools } from "../../harness/python_tools.ts";
 import { freeAddress, type Harness, nowMs } from "../../harness/harness.ts";
 import { outputOf } from "../../harness/programs.ts";
 import type { Build } from "../checkouts.ts";
-import { sequentialAdds } from "../python/adds.ts";
+import { PLAIN_QUEUE, sequentialAdds } from "../python/adds.ts";
 import { workerRound } from "../python/celery.ts";
 import type { Round } from "./build_loads.ts";
 
@@ -59,8 +59,14 @@ export async function pythonAdds(harness: Harness, build: Build, count: number):
     pythonWithTools(),
   ]);
   const source = `PYTHONPATH=${join(build.folder, "python", "src")}`;
-  const withTls = [source, `TRILOG_BOOTSTRAP=${secure}`, `TRILOG_TLS_CA=${ca}`, python];
-  const withoutTls = [source, `TRILOG_BOOTSTRAP=${plain}`, python];
+  const withTls = [
+    source,
+    PLAIN_QUEUE,
+    `TRILOG_BOOTSTRAP=${secure}`,
+    `TRILOG_TLS_CA=${ca}`,
+    python,
+  ];
+  const withoutTls = [source, PLAIN_QUEUE, `TRILOG_BOOTSTRAP=${plain}`, python];
   const rounds = [
     sequentialAdds(harness, withoutTls, "blocking", count),
     sequentialAdds(harness, withTls, "blocking", count),
@@ -74,6 +80,6 @@ export async function pythonAdds(harness: Harness, build: Build, count: number):
 }
 
 export async function pythonWorker(harness: Harness, build: Build, jobs: number): Promise<Round> {
-  const round = await workerRound(harness, jobs, join(build.folder, "python"));
+  const round = await workerRound(harness, jobs, join(build.folder, "python"), PLAIN_QUEUE);
   return async () => [await round()];
 }

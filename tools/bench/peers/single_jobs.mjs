@@ -1,6 +1,6 @@
 // This program is the producer or the worker of ../jobs/everyday.ts. Its arguments are the server's
-// port and, for trilog, the bundled client library. It reads lines such as `paced 200 1 400`, and
-// answers each with a line of JSON.
+// port and, for trilog, the bundled client library and `workflow` or `plain`.
+// It reads lines such as `paced 200 1 400`, and answers each with a line of JSON.
 
 import { equal } from "node:assert/strict";
 import { createRequire } from "node:module";
@@ -10,7 +10,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 const CONCURRENCY = 10;
 const TIMEOUT_MS = 60_000;
-const [port, library] = process.argv.slice(2);
+const [port, library, form] = process.argv.slice(2);
 
 // Unlike `performance.now`, this clock is the same in all processes.
 const nowMs = () => Number(process.hrtime.bigint()) / 1e6;
@@ -19,7 +19,9 @@ async function trilog() {
   const { Client } = await import(library);
   const client = await Client.connect({ bootstrap: [`127.0.0.1:${port}`] });
   const queues = {};
-  const queue = (name) => queues[name] ??= client.queue(name);
+  const isPlain = form === "plain";
+  const open = (name) => isPlain ? client.queue(name) : client.workflow(name, { version: 1 });
+  const queue = (name) => queues[name] ??= open(name);
   return {
     add: (name, data) => queue(name).add(data),
     work: (name, handler) => queue(name).process(handler, { concurrency: CONCURRENCY }).ready,

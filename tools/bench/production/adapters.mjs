@@ -1,6 +1,6 @@
-// This module gives all clients of application.mjs one shape. Each export connects, and returns a
-// function that opens a queue with a worker. That function returns another, which adds a text as a
-// job and resolves when the job is durable.
+// This module gives all clients of application.mjs one shape. The export with a client's name
+// connects, and returns a function that opens a queue with a worker. That function returns another,
+// which adds a text as a job and resolves when the job is durable.
 
 import { Buffer } from "node:buffer";
 import { createRequire } from "node:module";
@@ -12,20 +12,32 @@ const POLL_SECONDS = 20;
 // Unlike `import`, `require` searches NODE_PATH.
 const require = createRequire(import.meta.url);
 
-export async function trilog({ library, addresses, tlsCa, user, password }) {
+/** Connects to trilog, and returns a function that opens a workflow or a plain queue by its name. */
+export async function connectToTrilog(target) {
+  const { library, addresses, tlsCa, token, user, password, isPlain } = target;
   const { Client } = await import(library);
-  const client = await Client.connect({ bootstrap: addresses, tlsCa, user, password });
+  const login = token === undefined ? { user, password } : { token };
+  const client = await Client.connect({ bootstrap: addresses, tlsCa, ...login });
+  return (name) => isPlain ? client.queue(name) : client.workflow(name, { version: 1 });
+}
+
+export function redisConnection({ addresses, tlsCa, user, password }) {
+  const [host, port] = addresses[0].split(":");
+  return { host, port: Number(port), username: user, password, tls: { ca: tlsCa } };
+}
+
+export async function trilog(target) {
+  const open = await connectToTrilog(target);
   return async (name, handle) => {
-    const queue = client.queue(name);
+    const queue = open(name);
     await queue.process(({ data }) => handle(data), { concurrency: CONCURRENCY }).ready;
     return (text) => queue.add(text);
   };
 }
 
-export function bullmq({ addresses, tlsCa, user, password }) {
+export function bullmq(target) {
   const { Queue, Worker } = require("bullmq");
-  const [host, port] = addresses[0].split(":");
-  const connection = { host, port: Number(port), username: user, password, tls: { ca: tlsCa } };
+  const connection = redisConnection(target);
   return async (name, handle) => {
     const queue = new Queue(name, { connection });
     const options = { connection, concurrency: CONCURRENCY };

@@ -57,6 +57,14 @@ const commands = {
     await sleepUntil(fromMs + seconds * 1_000);
     return await Promise.all(waits);
   },
+  /** Each caller adds its next job when the handler of its last one has started. */
+  async callers(count, seconds) {
+    const [untilMs, waits] = [performance.now() + seconds * 1_000, []];
+    await Promise.all(Array.from({ length: count }, async () => {
+      while (performance.now() < untilMs) waits.push(await waitOfJob(jobCount % adders.length));
+    }));
+    return waits;
+  },
   async sequential(forMs, pauseMs) {
     const [untilMs, waits] = [performance.now() + forMs, []];
     while (performance.now() < untilMs) {

@@ -21,7 +21,7 @@ async def with_blocking_client() -> None:
     import trilog
 
     starts: queue.SimpleQueue[float] = queue.SimpleQueue()
-    jobs = trilog.Client([ADDRESS], tls_ca=AUTHORITY).queue(NAME)
+    jobs = trilog.Client([ADDRESS], tls_ca=AUTHORITY).workflow(NAME, version=1)
     jobs.handler(lambda _: starts.put(time.perf_counter()))
     worker = trilog.Worker(jobs, concurrency=10)
     threading.Thread(target=worker.run).start()
@@ -40,7 +40,7 @@ async def with_asyncio_client() -> None:
     import trilog
 
     starts: asyncio.Queue[float] = asyncio.Queue()
-    jobs = trilog.AsyncClient([ADDRESS], tls_ca=AUTHORITY).queue(NAME)
+    jobs = trilog.AsyncClient([ADDRESS], tls_ca=AUTHORITY).workflow(NAME, version=1)
 
     @jobs.handler
     async def handle(_: object) -> None:

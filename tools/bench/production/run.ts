@@ -1,63 +1,68 @@
 /**
- * This benchmark (`deno task bench production [FOLDER...]`) runs jobs on three servers with TLS, users
+ * This benchmark (`deno task bench production [FOLDER...]`) runs workflows on three servers with TLS, users
  * and delayed links. docs/figures.md describes the method. Each folder is another checkout with a
- * compiled dist/trilog. It needs Linux, root, a C compiler and Node.js, and writes no file. The other
- * systems need redis-server and rabbitmqctl on the PATH, and bullmq, ioredis and amqplib in NODE_PATH.
+ * compiled dist/trilog. It needs Linux, root, a C compiler and Node.js. The other systems need
+ * redis-server and rabbitmqctl on the PATH, and bullmq, ioredis and amqplib in NODE_PATH. It writes the
+ * tables of the default loads into the manual, whatever their seconds, if the builds and both other
+ * systems have started at least twice, with a warm-up of at least 3,000 jobs.
  *
- *     --only PART,...    any of builds, rack (the builds with a leading rack), bullmq, rabbitmq and
- *                        one-server (default: all)
- *     --loads LOAD,...   each is JOBS_A_SECOND@ROUND_TRIP_MS:SECONDS, such as 10@80:5 (default 50@2:12)
+ *     --only PART,...    any of builds, plain (this build with plain queues), rack (the builds with
+ *                        a leading rack), bullmq, rabbitmq and one-server (default: all)
+ *     --loads LOAD,...   each is JOBS_A_SECOND@ROUND_TRIP_MS:SECONDS, such as 10@80:5, or has a
+ *                        number of callers (default 50@2:12,24callers@2:4)
  *     --starts N         how often each system is started afresh (default 2)
  *     --warm N           the number of jobs before the first load (default 4000)
  */
 
 import { parseArgs } from "@std/cli/parse-args";
-import { type Harness, nowMs, withHarness } from "../../harness/harness.ts";
+import { nowMs, withHarness } from "../../harness/harness.ts";
 import { findProgram } from "../../harness/programs.ts";
-import { type Build, bundleLibrary, comparedBuilds, CONTROL } from "../checkouts.ts";
+import { type Build, bundleLibrary, comparedBuilds, titleAmong } from "../checkouts.ts";
 import { measureInterleaved, refuse, report } from "../figures.ts";
 import { hostOf, SITES } from "../sites/sites.ts";
-import { bullmq } from "./bullmq.ts";
 import { compileWire } from "./network.ts";
 import { CLIENTS, measureClients } from "./one_server.ts";
-import { rabbitmq } from "./rabbitmq.ts";
 import { createSecrets, type System } from "./system.ts";
+import { findSystems } from "./systems.ts";
 import { FIGURE_TITLES, figureCells, ratioRows } from "./tables.ts";
 import { type Load, runTrial } from "./trial.ts";
-import { offersLeadingRack, trilog, withRack } from "./trilog.ts";
+import { withRack } from "./trilog.ts";
 
-const PARTS = ["builds", "rack", "bullmq", "rabbitmq", "one-server"];
+const PARTS = ["builds", "plain", "rack", "bullmq", "rabbitmq", "one-server"];
 const ONE_SERVER_ROUNDS = 10;
+const MIN_WARMING_JOBS = 3_000;
+const MARKS: Readonly<Record<string, string>> = {
+  "50 jobs a second, round trips of 2 ms": "production",
+  "24 callers, round trips of 2 ms": "production callers",
+};
 
 function parseLoad(text: string): Load {
-  const [, rate, roundTripMs, seconds] = /^([\d.]+)@([\d.]+):([\d.]+)$/.exec(text)?.map(Number) ??
-    [];
-  if (rate > 0 && roundTripMs >= 0 && seconds > 0) return { rate, roundTripMs, seconds };
-  refuse(`"${text}" is not a load. Write JOBS_A_SECOND@ROUND_TRIP_MS:SECONDS, such as 50@2:12`);
-}
-
-function titleOf({ rate, roundTripMs }: Load): string {
-  return `${rate} jobs a second, round trips of ${roundTripMs} ms`;
-}
-
-async function findSystems(harness: Harness, builds: readonly Build[], parts: readonly string[]) {
-  const systems: (System | null)[] = [];
-  for (const build of builds) {
-    const library = await bundleLibrary(harness, build);
-    if (parts.includes("builds")) systems.push(trilog(build, library));
-    const hasControl = build.title === CONTROL && parts.includes("builds");
-    if (!parts.includes("rack") || hasControl) continue;
-    if (await offersLeadingRack(build)) systems.push(trilog(build, library, true));
-    else console.log(`no leading rack: ${build.title}`);
+  const [, count, callers, ...times] = /^([\d.]+)(callers)?@([\d.]+):([\d.]+)$/.exec(text) ?? [];
+  const [size, roundTripMs, seconds] = [count, ...times].map(Number);
+  if (size > 0 && (!callers || Number.isInteger(size)) && roundTripMs >= 0 && seconds > 0) {
+    return { kind: callers ? "callers" : "random", size, roundTripMs, seconds };
   }
-  if (parts.includes("bullmq")) systems.push(bullmq());
-  if (parts.includes("rabbitmq")) systems.push(rabbitmq());
-  return systems.filter((system) => system !== null);
+  refuse(
+    `"${text}" is not a load. Write JOBS_A_SECOND@ROUND_TRIP_MS:SECONDS, such as 50@2:12, or ` +
+      "24callers@2:4",
+  );
+}
+
+function titleOf({ kind, size, roundTripMs }: Load): string {
+  const what = kind === "callers" ? "callers" : "jobs a second";
+  return `${size} ${what}, round trips of ${roundTripMs} ms`;
+}
+
+/** Returns the name of a load's table in the manual, or null if this run must not replace it. */
+function markOf(load: Load, systems: readonly System[]): string | null {
+  const isComplete = parts.includes("builds") && starts >= 2 && warmingJobs >= MIN_WARMING_JOBS &&
+    ["BullMQ", "RabbitMQ"].every((peer) => systems.some(({ title }) => title.startsWith(peer)));
+  return isComplete ? MARKS[titleOf(load)] ?? null : null;
 }
 
 const flags = parseArgs(Deno.args, {
   string: ["only", "loads", "starts", "warm", "_"],
-  default: { only: PARTS.join(), loads: "50@2:12", starts: "2", warm: "4000" },
+  default: { only: PARTS.join(), loads: "50@2:12,24callers@2:4", starts: "2", warm: "4000" },
   unknown: (word: string) => !word.startsWith("-") || refuse(`there is no option ${word}`),
 });
 const parts = String(flags.only).split(",");
@@ -69,19 +74,25 @@ if (![starts, warmingJobs].every((count) => Number.isInteger(count) && count >= 
 }
 if (Deno.build.os !== "linux" || Deno.uid() !== 0) refuse("this benchmark needs Linux and root");
 for (const program of ["cc", "node"]) findProgram(program) ?? refuse(`install ${program}`);
-const builds = await comparedBuilds(flags._.map(String));
-if (new Set(builds.map(({ title }) => title)).size < builds.length) {
+const checkouts = await comparedBuilds(flags._.map(String));
+const areDistinct = (all: readonly Build[]) =>
+  new Set(all.map(({ title }) => title)).size === all.length;
+// The manual names releases. Only their folders tell two builds of one release apart.
+const releases = checkouts.map((build) => ({ ...build, title: titleAmong(checkouts, build) }));
+const builds = areDistinct(releases) ? releases : checkouts;
+if (!areDistinct(builds)) {
   refuse("two builds have the same title. Give their folders different names");
 }
 
 await withHarness(async (harness) => {
-  const systems = await findSystems(harness, builds, parts);
+  const libraries = await Promise.all(builds.map((build) => bundleLibrary(harness, build)));
+  const systems = await findSystems(builds, libraries, parts);
   if (systems.length === 0) return;
   const secrets = await createSecrets(harness, SITES.map(hostOf));
-  const plan = { loads, warmingJobs, secrets, wireProgram: await compileWire(harness) };
+  const plan = { warmingJobs, secrets, wireProgram: await compileWire(harness) };
   let trials = 0;
   const samples = await measureInterleaved(starts, systems, async (system) => {
-    const byLoad = await runTrial(system, plan, 1 + Math.floor(trials++ / systems.length));
+    const byLoad = await runTrial(system, plan, loads, 1 + Math.floor(trials++ / systems.length));
     const figures = byLoad.map((sample) => figureCells([sample]).join(" ")).join(" | ");
     console.error(`${Math.round(nowMs() / 1_000)} s: ${system.title}: ${figures}`);
     return byLoad;
@@ -90,10 +101,12 @@ await withHarness(async (harness) => {
     const results = new Map(
       systems.map(({ title }, system) => [title, samples[system].map((byLoad) => byLoad[at])]),
     );
-    await report(null, [titleOf(load), ...FIGURE_TITLES], [
-      ...[...results].map(([title, byStart]) => [title, ...figureCells(byStart)]),
-      ...ratioRows(results, [builds[0].title, withRack(builds[0].title)]),
-    ]);
+    const rows = [...results].map(([title, byStart]) => [title, ...figureCells(byStart)]);
+    const heading = `${titleOf(load)}, ${starts} × ${load.seconds} s`;
+    await report(markOf(load, systems), [heading, ...FIGURE_TITLES], rows);
+    console.log();
+    const ratios = ratioRows(results, [builds[0].title, withRack(builds[0].title)]);
+    await report(null, ["ratios", ...FIGURE_TITLES], ratios);
     console.log();
   }
 });

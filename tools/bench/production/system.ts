@@ -22,6 +22,10 @@ export interface Target {
   readonly addresses: readonly string[];
   /** The file of trilog's bundled client library. */
   readonly library?: string;
+  /** The client token of trilog. Without one, the application logs in as a user. */
+  readonly token?: string;
+  /** Whether trilog's application uses plain queues instead of workflows. */
+  readonly isPlain?: boolean;
 }
 
 export interface RunningSystem {

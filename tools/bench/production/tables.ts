@@ -11,11 +11,17 @@ const waitsOf = (samples: readonly Sample[]) => samples.flatMap(({ waitsMs }) =>
 const perJob = (cost: (sample: Sample) => number): Figure => (samples) =>
   samples.reduce((sum, sample) => sum + cost(sample), 0) / waitsOf(samples).length;
 
+export const medianWaitMs: Figure = (samples) => median(waitsOf(samples));
+export const processorMsPerJob: Figure = perJob(({ processorMs }) => processorMs);
+export const jobsPerSecond: Figure = (samples) =>
+  1_000 / perJob(({ elapsedMs }) => elapsedMs)(samples);
+
 const FIGURES: Readonly<Record<string, Figure>> = {
-  "median wait, ms": (samples) => median(waitsOf(samples)),
+  "median wait, ms": medianWaitMs,
   "99th percentile, ms": (samples) => quantileOf(waitsOf(samples), 0.99),
-  "processor ms a job": perJob(({ processorMs }) => processorMs),
+  "processor ms a job": processorMsPerJob,
   "KB allocated a job": perJob(({ allocatedBytes }) => allocatedBytes / 1_000),
+  "jobs a second": jobsPerSecond,
 };
 
 export const FIGURE_TITLES = Object.keys(FIGURES);

@@ -3,7 +3,7 @@
  * processor time from the next one, and a suspended one would wake up to elections and expired leases.
  */
 
-import { withHarness } from "../../harness/harness.ts";
+import { type Harness, nowMs, withHarness } from "../../harness/harness.ts";
 import { askerOf } from "../peers/node_program.ts";
 import { startThreadMeter } from "../processor_time.ts";
 import { Network } from "./network.ts";
@@ -14,13 +14,15 @@ const QUEUES = Array.from({ length: 12 }, (_, at) => `jobs-${at}`);
 const LEAD_IN_SECONDS = 1;
 
 export interface Load {
-  readonly rate: number;
+  /** Jobs arrive at random times, or come from callers that each wait for their job's handler. */
+  readonly kind: "random" | "callers";
+  /** The jobs a second, or the number of callers. */
+  readonly size: number;
   readonly roundTripMs: number;
   readonly seconds: number;
 }
 
 export interface Plan {
-  readonly loads: readonly Load[];
   readonly warmingJobs: number;
   readonly wireProgram: string;
   readonly secrets: Secrets;
@@ -29,36 +31,60 @@ export interface Plan {
 /** The outcome of one load after one start. The costs are those of all servers together. */
 export interface Sample {
   readonly waitsMs: readonly number[];
+  readonly elapsedMs: number;
   readonly processorMs: number;
-  /** This is NaN except for self-extracting builds of trilog. */
+  /** This is NaN unless the system counts its allocations. */
   readonly allocatedBytes: number;
 }
 
-/** Returns a sample for each load. Equal seeds, which begin at 1, give equal arrivals. */
-export function runTrial(system: System, plan: Plan, seed: number): Promise<Sample[]> {
+/** A system whose application has a worker on each queue, and has warmed it up. */
+export interface Trial {
+  readonly pids: readonly number[];
+  /** Equal seeds, which begin at 1, give equal arrivals. */
+  measure(load: Load, seed: number): Promise<Sample>;
+  /** Starts another program with the application's argument, and returns its `askerOf`. */
+  startProgram(file: string): ReturnType<typeof askerOf>;
+}
+
+export async function startTrial(harness: Harness, system: System, plan: Plan): Promise<Trial> {
+  const network = await Network.start(harness, plan.wireProgram);
+  const running = await system.start(harness, network.sites, plan.secrets);
+  const { authorityFile, password } = plan.secrets;
+  const target = { ...running.target, queues: QUEUES, authorityFile, user: USER, password };
+  const startProgram = (file: string) =>
+    askerOf(network.sites[0].start("node", file, JSON.stringify(target)));
+  const ask = startProgram(APPLICATION);
+  // A server compiles a leader's code only while it leads, so the leaders settle first.
+  await ask("warm", QUEUES.length);
+  await running.settle?.();
+  await ask("warm", plan.warmingJobs);
+  const allocated = async () => await running.allocatedBytes?.() ?? NaN;
+  const measure = async ({ kind, size, roundTripMs, seconds }: Load, seed: number) => {
+    await network.setRoundTrip(roundTripMs);
+    await ask(kind, size, LEAD_IN_SECONDS, seed);
+    const bytesBefore = await allocated();
+    const [meters, startMs] = [running.pids.map(startThreadMeter), nowMs()];
+    return {
+      waitsMs: await ask(kind, size, seconds, seed),
+      elapsedMs: nowMs() - startMs,
+      processorMs: meters.reduce((sum, spentMs) => sum + spentMs(), 0),
+      allocatedBytes: await allocated() - bytesBefore,
+    };
+  };
+  return { pids: running.pids, measure, startProgram };
+}
+
+/** Returns a sample for each load. */
+export function runTrial(
+  system: System,
+  plan: Plan,
+  loads: readonly Load[],
+  seed: number,
+): Promise<Sample[]> {
   return withHarness(async (harness) => {
-    const network = await Network.start(harness, plan.wireProgram);
-    const running = await system.start(harness, network.sites, plan.secrets);
-    const { authorityFile, password } = plan.secrets;
-    const target = { ...running.target, queues: QUEUES, authorityFile, user: USER, password };
-    const ask = askerOf(network.sites[0].start("node", APPLICATION, JSON.stringify(target)));
-    // A server compiles a leader's code only while it leads, so the leaders settle first.
-    await ask("warm", QUEUES.length);
-    await running.settle?.();
-    await ask("warm", plan.warmingJobs);
-    const allocated = async () => await running.allocatedBytes?.() ?? NaN;
+    const trial = await startTrial(harness, system, plan);
     const samples: Sample[] = [];
-    for (const { rate, roundTripMs, seconds } of plan.loads) {
-      await network.setRoundTrip(roundTripMs);
-      await ask("random", rate, LEAD_IN_SECONDS, seed);
-      const bytesBefore = await allocated();
-      const meters = running.pids.map(startThreadMeter);
-      samples.push({
-        waitsMs: await ask("random", rate, seconds, seed),
-        processorMs: meters.reduce((sum, spentMs) => sum + spentMs(), 0),
-        allocatedBytes: await allocated() - bytesBefore,
-      });
-    }
+    for (const load of loads) samples.push(await trial.measure(load, seed));
     return samples;
   });
 }

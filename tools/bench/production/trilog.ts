@@ -1,4 +1,4 @@
-/** This module runs a build of trilog with one server at each site. */
+/** This module runs a build of trilog with one server at each site, or only at the first. */
 
 import { isSelfExtracting } from "../../harness/forms.ts";
 import { eventually, sleep } from "../../harness/harness.ts";
@@ -9,7 +9,6 @@ import { allocatedBy, WITH_ALLOCATIONS } from "./allocations.ts";
 import { nameOf } from "./network.ts";
 import { type Secrets, START_TIMEOUT_MS, type System, USER } from "./system.ts";
 
-const ADDRESSES = SITES.map(addressOf);
 const POLL_MS = 500;
 
 export const withRack = (title: string) => `${title}, leading rack`;
@@ -23,38 +22,60 @@ export function tlsFlags(secrets: Secrets, host: string): string[] {
   return ["--tls-ca", secrets.authorityFile, ...own];
 }
 
-/** With `hasLeadingRack`, the application's site leads. */
-export function trilog({ title, program }: Build, library: string, hasLeadingRack = false): System {
+export interface Setup {
+  /** Whether the application's site leads. */
+  readonly hasLeadingRack?: boolean;
+  /** Whether the application uses plain queues instead of workflows. */
+  readonly isPlain?: boolean;
+  /** Whether there is only one server, which is beside the application. */
+  readonly isAlone?: boolean;
+  /** Whether the application presents the client token instead of logging in as a user. */
+  readonly usesToken?: boolean;
+  readonly countsAllocations?: boolean;
+}
+
+export function trilog({ title, program }: Build, library: string, setup: Setup): System {
+  const { hasLeadingRack, isPlain = false, isAlone, usesToken, countsAllocations } = setup;
   // Only this form starts an ordinary deno, which is known to read the variables of the count.
-  const isCounted = isSelfExtracting(program);
+  const isCounted = countsAllocations && isSelfExtracting(program);
+  const places = isAlone ? [0] : SITES;
+  const addresses = places.map(addressOf);
   return {
-    title: hasLeadingRack ? withRack(title) : title,
+    title: (hasLeadingRack ? withRack(title) : title) + (isPlain ? ", plain queues" : ""),
     async start(harness, sites, secrets) {
       const token = ["--token-file", secrets.tokenFile];
-      const servers = SITES.map((site) =>
+      const servers = places.map((site) =>
         sites[site].start(
           ...isCounted ? WITH_ALLOCATIONS : [],
           ...[program, "server", "--id", `s${site + 1}`, "--rack", nameOf(site)],
-          ...["--data", harness.temporaryPath("data"), "--listen", ADDRESSES[site]],
-          ...["--join", ADDRESSES.join(), ...token, ...tlsFlags(secrets, hostOf(site))],
+          ...["--data", harness.temporaryPath("data"), "--listen", addresses[site]],
+          ...isAlone ? [] : ["--join", addresses.join()],
+          ...[...token, ...tlsFlags(secrets, hostOf(site))],
         )
       );
-      const access = [...token, "--tls-ca", secrets.authorityFile, "--bootstrap", ADDRESSES.join()];
+      const access = [...token, "--tls-ca", secrets.authorityFile, "--bootstrap", addresses.join()];
       const run = (command: string, input = "") =>
         sites[0].runOk([program, ...command.split(" "), ...access], input);
+      // The command waits until any one server may fail, which a lone server never may.
+      const untilRedundant = async () => isAlone || await run("cluster status --wait");
       for (const server of servers) {
         await server.line("stderr", /registered/, { timeoutMs: START_TIMEOUT_MS });
       }
-      await run("cluster status --wait");
+      await untilRedundant();
       if (hasLeadingRack) await run(`cluster leader-rack ${nameOf(0)}`);
-      await run("user add root --admin", secrets.password);
-      await run(`user add ${USER}`, secrets.password);
-      await run(`grant ${USER} admin jobs-*`);
+      const login: { token?: string } = {};
+      if (usesToken) {
+        login.token = (await sites[0].runOk([program, "token", "client", ...token])).trim();
+      } else {
+        await run("user add root --admin", secrets.password);
+        await run(`user add ${USER}`, secrets.password);
+        await run(`grant ${USER} admin jobs-*`);
+      }
       return {
         pids: servers.map(({ pid }) => pid),
-        target: { kind: "trilog", addresses: ADDRESSES, library },
+        target: { kind: "trilog", addresses, library, isPlain, ...login },
         async settle() {
-          await run("cluster status --wait");
+          await untilRedundant();
           if (!hasLeadingRack) return;
           await eventually("all leaders in the leading rack", async () => {
             await sleep(POLL_MS);

@@ -1,7 +1,7 @@
 """Adds jobs one after another: `adds.py blocking|asyncio|celery COUNT`.
 
 Each line of input starts a round, which prints the adds a second and the microseconds of this
-process's processor time for each.
+process's processor time for each. trilog has a workflow, unless the variable PLAIN_QUEUE is set.
 """
 
 import asyncio
@@ -25,7 +25,9 @@ if KIND == "celery":
 else:
     import trilog
 
-    add = (trilog.AsyncClient if KIND == "asyncio" else trilog.Client)().queue("adds").add
+    client = (trilog.AsyncClient if KIND == "asyncio" else trilog.Client)()
+    is_plain = "PLAIN_QUEUE" in os.environ
+    add = (client.queue("adds") if is_plain else client.workflow("adds", version=1)).add
 
 
 async def main() -> None:

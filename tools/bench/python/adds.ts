@@ -6,6 +6,9 @@ import type { Round } from "../jobs/build_loads.ts";
 
 const TIMEOUT_MS = 300_000;
 
+/** This variable makes adds.py and jobs.py use a plain queue, which every release has. */
+export const PLAIN_QUEUE = "PLAIN_QUEUE=1";
+
 export type Adder = "blocking" | "asyncio" | "celery";
 
 /**

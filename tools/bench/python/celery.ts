@@ -9,10 +9,9 @@ import { eventually, freePort, type Harness } from "../../harness/harness.ts";
 import { findProgram, outputOf } from "../../harness/programs.ts";
 import { formatInteger, measureInterleaved, median, report } from "../figures.ts";
 import { versionOf, waitForPorts } from "../peers/peer.ts";
-import { sequentialAdds } from "./adds.ts";
+import { PLAIN_QUEUE, sequentialAdds } from "./adds.ts";
 
 const CELERY_VERSION = "5.7.0";
-const ROUNDS = 3;
 const ADDS = { count: 200, warmUps: 4, rounds: 5 };
 const TIMEOUT_MS = 300_000;
 const HERE = import.meta.dirname!;
@@ -37,13 +36,14 @@ export async function workerRound(
   harness: Harness,
   trilogJobs: number,
   folder = PACKAGE,
+  ...more: string[]
 ): Promise<() => Promise<number>> {
   const address = await startServer(harness);
   const client = await Client.connect({ bootstrap: [address] });
   harness.defer(() => client.close());
   const paths = `PYTHONPATH=${HERE}:${join(folder, "src")}`;
   const variables = [paths, `COUNT=${trilogJobs}`, `TRILOG_BOOTSTRAP=${address}`];
-  const python = [...variables, await pythonWithTools()];
+  const python = [...variables, ...more, await pythonWithTools()];
   let total = 0;
   const isComplete = async () => (await client.queue("echo").counts()).completed === total;
   return () => {
@@ -100,7 +100,11 @@ export async function compareAdds(harness: Harness, jobs: number | null): Promis
   );
 }
 
-export async function compareWithCelery(harness: Harness, jobs: number | null): Promise<void> {
+export async function compareWithCelery(
+  harness: Harness,
+  jobs: number | null,
+  rounds: number,
+): Promise<void> {
   const celeryJobs = jobs ?? 1_000;
   const celery = await startCelery(harness);
   const celeryRound = (pool: string, ...variables: string[]) => () =>
@@ -113,16 +117,21 @@ export async function compareWithCelery(harness: Harness, jobs: number | null): 
   const subjects = {
     // A prefetched job counts as finished too early, so these rounds must dwarf the prefetch.
     "trilog, with results": await workerRound(harness, 20 * celeryJobs),
+    "trilog, a plain queue": await workerRound(harness, 20 * celeryJobs, PACKAGE, PLAIN_QUEUE),
     "Celery, prefork pool, with results": celeryRound("prefork"),
     "Celery, solo pool, with results": celeryRound("solo"),
     "Celery, solo pool, without results": celeryRound("solo", "NO_RESULTS=1"),
   };
-  const rates = await measureInterleaved(ROUNDS, Object.values(subjects), (round) => round());
+  const rates = await measureInterleaved(rounds, Object.values(subjects), (round) => round());
   await report(
     jobs === null ? "python" : null,
     [
       `Celery ${CELERY_VERSION}, Redis ${versionOf(redisProgram(), "--version")}`,
-      ...["jobs per second", "slowest and fastest round", "trilog's rate divided by this"],
+      ...[
+        `jobs per second, median of ${rounds}`,
+        "slowest and fastest round",
+        "trilog's rate divided by this",
+      ],
     ],
     Object.keys(subjects).map((name, at) => [
       name,

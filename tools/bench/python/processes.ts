@@ -5,7 +5,6 @@ import { type Harness, nowMs } from "../../harness/harness.ts";
 import { measureInterleaved, median, report } from "../figures.ts";
 import { type Setting, startSetting } from "./worker.ts";
 
-const ROUNDS = 3;
 const COUNTS = [1, 2];
 const WAIT = { timeoutMs: 300_000 };
 
@@ -29,10 +28,14 @@ async function measure({ client, startWorker }: Setting, processes: number, jobs
   return rate;
 }
 
-export async function compareProcesses(harness: Harness, jobs: number | null): Promise<void> {
+export async function compareProcesses(
+  harness: Harness,
+  jobs: number | null,
+  rounds: number,
+): Promise<void> {
   const setting = await startSetting(harness);
   const round = (count: number) => measure(setting, count, jobs ?? 100);
-  const rates = await measureInterleaved(ROUNDS, COUNTS, round);
+  const rates = await measureInterleaved(rounds, COUNTS, round);
   await report(
     null,
     ["processes", "jobs per second", "slowest and fastest round", "divided by one process's rate"],

@@ -3,12 +3,14 @@
  * processes against one, and trivial jobs and their adds beside Celery. It needs Linux and
  * `redis-server`, and installs Celery in ~/.cache.
  *
- * `--only` selects one of the parts idle, processes, celery and adds. `--jobs N` sets the jobs of
- * each round, and keeps the comparisons with Celery from being written into the manual.
+ *     --only PART,...   any of idle, processes, celery and adds (default: all)
+ *     --rounds N        the number of rounds of processes and celery (default 3)
+ *     --jobs N          the jobs of each round, which keeps the tables out of the manual
  */
 
 import { parseArgs } from "@std/cli/parse-args";
 import { withHarness } from "../../harness/harness.ts";
+import { refuse } from "../figures.ts";
 import { compareAdds, compareWithCelery } from "./celery.ts";
 import { measureIdleQueues } from "./idle.ts";
 import { compareProcesses } from "./processes.ts";
@@ -20,11 +22,16 @@ const PARTS = {
   adds: compareAdds,
 };
 
-const { only, jobs } = parseArgs(Deno.args, { string: ["only", "jobs"] });
-const chosen = Object.entries(PARTS).filter(([name]) => only === undefined || name === only);
-if (chosen.length === 0) {
-  throw new Error(`Cannot run part ${only}: the parts are ${Object.keys(PARTS).join(", ")}`);
-}
-for (const [, part] of chosen) {
-  await withHarness((harness) => part(harness, jobs === undefined ? null : Number(jobs)));
+const NAMES = Object.keys(PARTS);
+
+const flags = parseArgs(Deno.args, {
+  string: ["only", "jobs", "rounds"],
+  default: { only: NAMES.join(), rounds: "3" },
+});
+const [names, rounds] = [String(flags.only).split(","), Number(flags.rounds)];
+const jobs = flags.jobs === undefined ? null : Number(flags.jobs);
+if (names.some((name) => !NAMES.includes(name))) refuse(`--only takes ${NAMES.join(", ")}`);
+if (!Number.isInteger(rounds) || rounds < 1) refuse("--rounds takes a whole number from 1");
+for (const [name, part] of Object.entries(PARTS)) {
+  if (names.includes(name)) await withHarness((harness) => part(harness, jobs, rounds));
 }

@@ -2,6 +2,8 @@
  * This benchmark (`deno task bench silence`) silences each of three servers in turn, and prints the
  * longest wait of each kind of client, from the moment of the fault. The probes are light, so all
  * clusters run at the same time. It needs root, nft and HAProxy, and takes about five minutes.
+ * It writes this build's table into the manual after both faults, and that of the peers if both have
+ * run, provided that each server was silent for at least 15 seconds.
  *
  *     --only PART,...      of waits, peers (needs Go, nats-server and etcd), idle, and kafka, which
  *                          tests the manual's settings and runs only if it is named
@@ -27,12 +29,15 @@ import { runTrial, type Schedule } from "./trial.ts";
 
 /** This keeps the elections and the ticks of different clusters apart. */
 const STAGGER_MS = 1_125;
+/** A shorter silence would end the slowest waits before the clients do. */
+const MIN_SILENT_SECONDS = 15;
 
 async function compareWaits(
   harness: Harness,
   systems: readonly System[],
   faults: readonly Fault[],
   schedule: Schedule,
+  hasLibraryProbes: boolean,
 ): Promise<void> {
   const secrets = await createSecrets(harness);
   const starts = faults.flatMap((fault) =>
@@ -56,6 +61,18 @@ async function compareWaits(
       for (const line of failuresOf(trial)) console.log(`Failed in ${trial.title}: ${line}`);
     }
     console.log();
+  }
+  if (schedule.silentSeconds < MIN_SILENT_SECONDS) return;
+  const heading = `silent for ${schedule.silentSeconds} s`;
+  const ours = trials.filter(({ title }) => title === systems[0].title);
+  if (hasLibraryProbes && ours.length === Object.keys(FAULTS).length) {
+    await report("silence", [heading, ...ours.map(({ fault }) => FAULTS[fault])], rowsOf(ours));
+  }
+  const peers = trials.filter(({ title, fault }) =>
+    fault === "drop" && /^(NATS|etcd) /.test(title)
+  );
+  if (peers.length === 2) {
+    await report("silence peers", [heading, ...peers.map(({ title }) => title)], rowsOf(peers));
   }
 }
 
@@ -97,7 +114,9 @@ if (import.meta.main) {
   if (parts.includes("peers")) systems.push(...await installedPeers());
   if (systems.length > 0) {
     const schedule = { silentSeconds, backSeconds };
-    await withHarness((harness) => compareWaits(harness, systems, faults, schedule));
+    await withHarness((harness) =>
+      compareWaits(harness, systems, faults, schedule, parts.includes("waits"))
+    );
   }
   if (parts.includes("idle")) {
     await withHarness((harness) => compareIdleCosts(harness, builds, clients, idleSeconds));

@@ -9,6 +9,7 @@ import type { Queue } from "../../../lib/client/mod.ts";
 import { eventually, type Harness, nowMs, sleep } from "../../harness/harness.ts";
 import { formatInteger } from "../figures.ts";
 import { memoryMiB, percentOfCore } from "../processor_time.ts";
+import { openQueueWithSteps } from "../open_queue.ts";
 import { startWithQueues, STEP_VALUE } from "./trilog_loads.ts";
 
 const NAME = "sleepers";
@@ -29,7 +30,7 @@ export async function measureSleepingJobs(
   scale: number,
   failovers: number,
 ): Promise<string[][]> {
-  const cluster = await startWithQueues(harness, [NAME]);
+  const cluster = await startWithQueues(harness, [NAME], openQueueWithSteps);
   cluster.servers.cluster.bootstrap = cluster.bootstrap;
   const { client, pids } = cluster;
   const count = Math.ceil(SLEEPING_JOBS * scale);

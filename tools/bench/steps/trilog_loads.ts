@@ -3,7 +3,8 @@
 import { assertEquals } from "@std/assert";
 import { Client, type Queue } from "../../../lib/client/mod.ts";
 import { type Harness, nowMs } from "../../harness/harness.ts";
-import { type OpenQueue, startServers } from "../job_queues.ts";
+import { startServers } from "../job_queues.ts";
+import { openDefaultWorkflow, type OpenQueue } from "../open_queue.ts";
 
 /** A running system that can repeat one load. */
 export interface Measurement {
@@ -22,10 +23,11 @@ export const STEP_VALUE = "v".repeat(198);
 export async function startWithQueues(
   harness: Harness,
   names: readonly string[],
+  open: OpenQueue,
   library = Client,
 ) {
   const started = await startServers(harness, library);
-  for (const name of names) await started.client.queue(name, { steps: true }).counts();
+  for (const name of names) await open(started.client, name).counts();
   await started.servers.waitForSize(3, 3);
   await started.servers.cluster.leadersSettled();
   return started;
@@ -36,9 +38,9 @@ export async function trilogSteps(
   harness: Harness,
   durationMs: number,
   library = Client,
-  open: OpenQueue = (client, name) => client.queue(name, { steps: true }),
+  open = openDefaultWorkflow,
 ): Promise<Measurement> {
-  const { client } = await startWithQueues(harness, ["steps"], library);
+  const { client } = await startWithQueues(harness, ["steps"], open, library);
   return { run: (concurrency) => runSteps(open(client, "steps"), concurrency, durationMs) };
 }
 
@@ -69,14 +71,18 @@ async function runSteps(
 }
 
 /** The figure is the number of milliseconds from adding a parent until it has its result. */
-export async function trilogChildren(harness: Harness, library = Client): Promise<Measurement> {
-  const { client } = await startWithQueues(harness, ["parents", "children"], library);
-  return { run: (concurrency) => runChildren(client, concurrency) };
+export async function trilogChildren(
+  harness: Harness,
+  library = Client,
+  open = openDefaultWorkflow,
+): Promise<Measurement> {
+  const { client } = await startWithQueues(harness, ["parents", "children"], open, library);
+  return { run: (concurrency) => runChildren(client, open, concurrency) };
 }
 
-async function runChildren(client: Client, concurrency: number): Promise<number> {
-  const parents = client.queue<null, number>("parents", { steps: true });
-  const children = client.queue<number, number>("children", { steps: true });
+async function runChildren(client: Client, open: OpenQueue, concurrency: number): Promise<number> {
+  const parents = open<null, number>(client, "parents");
+  const children = open<number, number>(client, "children");
   const workers = [
     children.process((job) => job.data + 1, { concurrency }),
     parents.process(async (job) => {

@@ -7,7 +7,7 @@ const QUEUES = 10;
 
 await Promise.all(Array.from({ length: QUEUES }, async (_, queue) => {
   for (let at = queue; at < Number(Deno.args[1]); at += QUEUES) {
-    await newClient(at).queue(`q${queue}`).process(() => {}).ready;
+    await newClient(at).workflow(`q${queue}`, { version: 1 }).process(() => {}).ready;
   }
 }));
 console.log("ready");

@@ -27,16 +27,17 @@ def finish(probe: str, number: int, operation: Callable[..., object], *arguments
 
 def add_with_new_client(tick: int, server: int) -> None:
     with trilog.Client(ADDRESSES[server:] + ADDRESSES[:server]) as client:
-        client.queue("adds").add(tick, timeout=2)
+        client.workflow("adds", version=1).add(tick, timeout=2)
 
 
 def await_results() -> None:
-    calls = trilog.Client().queue(f"{NAME}-calls")
+    calls = trilog.Client().workflow(f"{NAME}-calls", version=1)
     for number in itertools.count():
         finish(f"{NAME} result", number, lambda data: calls.add(data).result())
 
 
-adds, jobs = trilog.Client().queue("adds"), trilog.Client().queue(f"{NAME}-jobs")
+adds = trilog.Client().workflow("adds", version=1)
+jobs = trilog.Client().workflow(f"{NAME}-jobs", version=1)
 jobs.handler(lambda job: note(f"{NAME} worker", job.data, "end"))
 worker = trilog.Worker(jobs)
 in_thread(worker.run)

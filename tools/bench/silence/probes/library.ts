@@ -40,13 +40,13 @@ function withPython(probe: string, queue: string): string[][] {
 }
 
 async function probeAdds(): Promise<void> {
-  const adds = newClient().queue("adds");
+  const adds = newClient().workflow("adds", { version: 1 });
   await adds.add(0);
   time("add", (tick) => adds.add(tick));
   feed("new", async (tick, server) => {
     const client = newClient(server);
     try {
-      await client.queue("adds").add(tick, { timeoutMs: 2_000 });
+      await client.workflow("adds", { version: 1 }).add(tick, { timeoutMs: 2_000 });
       note("new", tick, "end");
     } finally {
       await client.close();
@@ -55,9 +55,11 @@ async function probeAdds(): Promise<void> {
 }
 
 async function probeWorkers(): Promise<void> {
-  await newClient().queue("jobs").process((job) => note("worker", job.data, "end")).ready;
+  await newClient().workflow("jobs", { version: 1 }).process((job) =>
+    note("worker", job.data, "end")
+  ).ready;
   for (const [probe, name] of withPython("worker", "jobs")) {
-    const queue = feeder.queue(name);
+    const queue = feeder.workflow(name, { version: 1 });
     await queue.add(0);
     feed(probe, (tick) => queue.add(tick));
   }
@@ -66,12 +68,12 @@ async function probeWorkers(): Promise<void> {
 /** A caller is already waiting at the fault. Its wait counts from the return of the handler. */
 async function probeResults(): Promise<void> {
   for (const [probe, name] of withPython("result", "calls")) {
-    await newClient().queue(name).process(async (job) => {
+    await newClient().workflow(name, { version: 1 }).process(async (job) => {
       await once(ticks, "tick");
       note(probe, job.data, "begin");
     }).ready;
   }
-  const calls = newClient().queue("calls");
+  const calls = newClient().workflow("calls", { version: 1 });
   ticks.once("tick", async () => {
     for (let id = 0;; id += 1) {
       const result = calls.add(id).then((job) => job.result());
