@@ -62,15 +62,15 @@ def test_hooks_hear_of_timeouts_and_of_what_the_cluster_refuses(client, name, wo
         if job.data == "message":
             return job.send("no-such-topic", 1)
         for number in range(10):
-            job.step(str(number), lambda _: "x" * 60_000)
+            job.save(str(number), "x" * 60_000)
 
     for one in (queue, slow):
         one.on_dead(lambda error, job: errors.update({job.data: getattr(error, "code", error)}))
-    queue.add_many(["message", "steps"])
+    queue.add_many(["message", "cursors"])
     slow.add("timeout")
     work(queue, slow)
     eventually(lambda: len(errors) == 3)
-    assert isinstance(errors.pop("steps"), trilog.PermanentError)
+    assert isinstance(errors.pop("cursors"), trilog.PermanentError)
     assert errors == {"message": "no_such_topic", "timeout": "deadline_exceeded"}
 
 

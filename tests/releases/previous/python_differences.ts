@@ -28,6 +28,12 @@ export const ENDLESS_TEST = "tests/test_outages.py::test_every_call_ends_in_time
 
 export const PYTHON_DIFFERENCES: readonly PythonDifference[] = [
   {
+    file: "test_hooks.py",
+    tests: ["test_hooks_hear_of_timeouts_and_of_what_the_cluster_refuses"],
+    symptom: /the condition has not come true/,
+    reason: "The test expects a job to die of 600 KB of steps, which large values now allow.",
+  },
+  {
     file: "test_outages.py",
     tests: ["test_every_class_that_sends_requests_is_covered"],
     symptom: /Extra items in the left set/,
