@@ -82,6 +82,22 @@ def test_a_queue_pauses_only_after_a_long_job_that_has_kept_another_queue_from_s
     assert blocking.demand() is not None
 
 
+def test_deliveries_share_a_timer_and_keep_their_own_deadlines(clock):
+    queue, assignment = queue_with(Turns(START_SECONDS), ["first"], 1)
+    queue.start(assignment, "first")
+    for name in ("late", "started", "later"):
+        clock.advance(0.25)
+        queue.receive({"jobs": [{"job": name}], "may_prefetch": True}, 0)
+    queue.start(assignment, "started")
+    released = []
+    for _ in range(5):
+        assert len(clock.timers) == 1
+        clock.advance(0.24)
+        released.append(sorted(assignment.overdue))
+    assert released == [[], [], ["late"], ["late"], ["late", "later"]]
+    assert clock.timers == []
+
+
 def test_an_old_missed_start_causes_no_pause():
     turns = Turns(1)
     turns.record_missed_start("other", 100)

@@ -2,6 +2,7 @@
 
 import contextlib
 import dataclasses
+import functools
 import logging
 from collections.abc import Callable, Container, Iterator, Mapping
 from dataclasses import dataclass, field
@@ -23,6 +24,9 @@ from ._terms import in_queue_terms
 log = logging.getLogger("trilog")
 
 DEFAULT_KEEP_RESULTS = 3_600
+
+#: A worker needs the same few paths for every poll, step and report.
+_cached_path_of = functools.lru_cache(maxsize=4_096)(path_of)
 
 
 @dataclass
@@ -109,7 +113,7 @@ class Definition:
         return path_of("topics", self.topic, *segments)
 
     def work_path(self, route: str) -> str:
-        return self.topic_path("groups", self.name, route)
+        return _cached_path_of("topics", self.topic, "groups", self.name, route)
 
     def lease_path(self, route: str) -> str:
         """Any request about leases creates a deleted group again, so each names its start."""

@@ -85,7 +85,9 @@ class Wait:
                 movement.sample(connection, now)
                 self._sample_at = now + interval
             self._due = min(self._end, movement.due(is_writing, idle))
-            connection.settimeout(min(self.next_seconds(), interval))
+            # Setting a timeout is a system call, which also yields to another thread.
+            if (seconds := min(self.next_seconds(), interval)) != connection.gettimeout():
+                connection.settimeout(seconds)
             try:
                 result = call()
             except TimeoutError as error:

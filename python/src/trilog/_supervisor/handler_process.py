@@ -1,8 +1,10 @@
 """What a supervisor knows about one handler process, and about the jobs that it has given to it."""
 
 import socket
+from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from .._options import Fields
 from .._worker.protocol import FromHandlers, Plan
@@ -32,6 +34,15 @@ class HandlerProcess:
             self.link.send(("ping",))
 
 
+class Delivery(NamedTuple):
+    """The jobs that one message has given to a process."""
+
+    start_deadline: float
+    names: list[str]
+    #: The jobs of their poll that were taken to start at once.
+    had_room: set[str]
+
+
 @dataclass(eq=False)
 class Assignment:
     """The jobs of one queue in one process."""
@@ -47,6 +58,8 @@ class Assignment:
     vacated: set[str] = field(default_factory=set)
     #: The jobs that were released at their deadlines, until the process has dropped them too.
     overdue: set[str] = field(default_factory=set)
+    #: Their starts have not been checked. One check is scheduled exactly while there are any.
+    deliveries: deque[Delivery] = field(default_factory=deque)
 
     @property
     def accepts_jobs(self) -> bool:

@@ -12,7 +12,7 @@ from .._options import Fields
 from .._worker.protocol import AT_ONCE, START_SECONDS, may_fail
 from .deadlines import Deadlines
 from .demand import Demand
-from .handler_process import Assignment
+from .handler_process import Assignment, Delivery
 from .leases import Leases
 from .renewals import Renewals
 from .reports import Reports
@@ -76,22 +76,36 @@ class Ledger:
         terms = cast(Terms, {**response, "start_deadline": deadline, "cluster": cluster})
         had_room = {job["job"] for job in jobs[:immediate]}
         for assignment, share in shares.items():
-            names, delay = [job["job"] for job in share], START_SECONDS + _CLOCK_SECONDS
-            loop = asyncio.get_running_loop()
-            loop.call_later(delay, self._release_overdue, assignment, names, had_room)
+            if not assignment.deliveries:
+                self._check_starts_after(START_SECONDS, assignment)
+            names = [job["job"] for job in share]
+            assignment.deliveries.append(Delivery(deadline, names, had_room))
             assignment.process.link.send(("jobs", assignment.number, share, terms))
 
-    def _release_overdue(
-        self, assignment: Assignment, names: list[str], had_room: set[str]
-    ) -> None:
+    def _check_starts_after(self, seconds: float, assignment: Assignment) -> None:
+        """A timer for each delivery would wake the supervisor once more for nearly every job."""
+        loop = asyncio.get_running_loop()
+        loop.call_later(seconds + _CLOCK_SECONDS, self._check_starts, assignment)
+
+    def _check_starts(self, assignment: Assignment) -> None:
         """Returns the jobs that miss their deadline, which a blocked process cannot do itself.
 
         A process announces a start before it checks the deadline. A job whose announcement has not
         arrived at its deadline therefore never starts.
         """
+        now = time.monotonic()
         assignment.process.link.read()
-        if not (overdue := [name for name in names if name in assignment.unstarted]):
-            return
+        while assignment.deliveries:
+            deadline, names, had_room = assignment.deliveries[0]
+            if unstarted := [name for name in names if name in assignment.unstarted]:
+                if now <= deadline:
+                    return self._check_starts_after(deadline - now, assignment)
+                self._release_overdue(assignment, unstarted, had_room)
+            assignment.deliveries.popleft()
+
+    def _release_overdue(
+        self, assignment: Assignment, overdue: list[str], had_room: set[str]
+    ) -> None:
         for name in overdue:
             assignment.overdue.add(name)
             self._close(assignment, name, "release", self._unstarted)
