@@ -32,6 +32,7 @@ from ._records import (
 )
 from ._requests import Operation, T
 from ._steps import uncalled_steps, waits
+from ._steps.lazy_steps import LazySteps
 from ._steps.messages import SENT_HEADER
 from ._steps.names import Ended
 from ._steps.step_timeout import run_within
@@ -63,12 +64,10 @@ class BaseJob(Generic[Input]):
 
     def __init__(self, attempt: Attempt, data: Input) -> None:
         self._attempt = attempt
-        self._own_steps = Steps(attempt) if "steps" in attempt.job else None
+        self._lazy_steps = LazySteps(attempt, data) if "steps" in attempt.job else None
         self._missing_steps: TrilogError | None = None
         #: The input, converted to the queue's `input` type.
-        self.data = data
-        if self._own_steps is not None and data is not None:
-            self.data = self._own_steps.stable_input(data)
+        self.data: Input = data if self._lazy_steps is None else self._lazy_steps.stable_input()
         #: The address, `topic/partition/offset`, which names the job in commands and in the API.
         self.address: str = attempt.job["address"]
         #: The id with which the job was added, or None.
@@ -172,12 +171,12 @@ class BaseJob(Generic[Input]):
 
     @property
     def _steps(self) -> Steps:
-        if self._own_steps is None:
+        if self._lazy_steps is None:
             advice = "Declare it with client.workflow, or pass steps=True"
             reason = f"{self._attempt.queue.label} does not have steps. {advice}"
             self._missing_steps = invalid("use steps, waits or messages", reason)
             raise self._missing_steps
-        return self._own_steps
+        return self._lazy_steps.get()
 
     @property
     def _waits(self) -> WaitCalls:
@@ -200,9 +199,10 @@ class Job(BaseJob[Input]):
     def __init__(self, transport: Transport, attempt: Attempt, data: Input) -> None:
         super().__init__(attempt, data)
         self._run = transport.run
-        if (steps := self._own_steps) is not None:
-            self._order = ThreadOrder(steps.names.count, steps.warn_about_slow_step)
-            steps.uncalled.on_called = self._order.wake
+        if (lazy := self._lazy_steps) is not None:
+            self._order = ThreadOrder(lazy.next_position, lazy.warn_about_slow_step)
+            if lazy.created is not None:
+                lazy.created.uncalled.on_called = self._order.wake
 
     @overload
     def step(
@@ -420,18 +420,22 @@ class Job(BaseJob[Input]):
 
     def _call(self, handler: Callable[[Any], Any]) -> Any:
         """Runs the handler, and ends once it has nothing left to start."""
-        steps = self._own_steps
-        if steps is None:
+        lazy = self._lazy_steps
+        if lazy is None:
             return self._unless_steps_were_missing(handler(self))
-        if steps.has_new_defaults:
-            self._run(steps.store_defaults())
+        if lazy.new_defaults is not None:
+            self._run(lazy.get().store_defaults(lazy.new_defaults))
         result, error = None, None
         try:
-            with steps.scopes.in_handler():
+            with lazy.scopes.in_handler():
                 result = handler(self)
+            lazy.note_return()
+            if lazy.end_if_unused():
+                return result
             self._await_stored_calls()
         except BaseException as raised:
             error = raised
+        steps = lazy.get()
         try:
             if steps.is_fatal_mismatch(error):
                 self._hold(steps.is_holding_calls)
@@ -458,9 +462,10 @@ class AsyncJob(BaseJob[Input]):
     def __init__(self, transport: AsyncTransport, attempt: Attempt, data: Input) -> None:
         super().__init__(attempt, data)
         self._run = transport.run
-        if (steps := self._own_steps) is not None:
-            self._order = TaskOrder(steps.names.count, steps.warn_about_slow_step)
-            steps.uncalled.on_called = self._order.wake
+        if (lazy := self._lazy_steps) is not None:
+            self._order = TaskOrder(lazy.next_position, lazy.warn_about_slow_step)
+            if lazy.created is not None:
+                lazy.created.uncalled.on_called = self._order.wake
 
     @overload
     async def step(
@@ -701,22 +706,26 @@ class AsyncJob(BaseJob[Input]):
 
     async def _call(self, handler: Callable[[Any], Any]) -> Any:
         """See `Job._call`."""
-        steps = self._own_steps
-        if steps is None:
+        lazy = self._lazy_steps
+        if lazy is None:
             return self._unless_steps_were_missing(await handler(self))
-        if steps.has_new_defaults:
-            await self._run(steps.store_defaults())
+        if lazy.new_defaults is not None:
+            await self._run(lazy.get().store_defaults(lazy.new_defaults))
         result, error = None, None
         try:
-            with steps.scopes.in_handler():
+            with lazy.scopes.in_handler():
                 result = await handler(self)
+            lazy.note_return()
             # A task that the handler has just created may not have called its step yet.
             await asyncio.sleep(0)
+            if lazy.end_if_unused():
+                return result
             await self._await_stored_calls()
         except GeneratorExit:
             raise
         except BaseException as raised:
             error = raised
+        steps = lazy.get()
         try:
             if steps.is_fatal_mismatch(error):
                 await self._hold(steps.is_holding_calls)

@@ -4,7 +4,7 @@ import contextlib
 import functools
 import json
 import logging
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from contextvars import ContextVar, Token
 from typing import Literal
 
@@ -100,10 +100,8 @@ _context: ContextVar[Scope | None] = ContextVar("trilog_scope", default=None)
 
 
 class Scopes:
-    def __init__(self, warn: Callable[[str], None], on_return: Callable[[], None]) -> None:
-        """`warn` receives the rest of a sentence that begins with the job."""
-        self._warn = warn
-        self._on_return = on_return
+    def __init__(self, job_address: str) -> None:
+        self._job_address = job_address
         self.attempt = Scope(self, None)
         #: The steps whose messages are neither stored nor discarded yet.
         self._unstored: list[Scope] = []
@@ -143,7 +141,6 @@ class Scopes:
             yield
         finally:
             _reset(token)
-        self._on_return()
 
     @contextlib.contextmanager
     def in_step(self, name: str) -> Iterator[Scope]:
@@ -220,6 +217,9 @@ class Scopes:
                 f"has discarded {_counted(count)} that it sent between two saves of a cursor. "
                 "Pass such messages to job.save, in its option messages"
             )
+
+    def _warn(self, predicate: str) -> None:
+        log.warning("Job %s %s", self._job_address, predicate)
 
 
 def _reset(token: "Token[Scope | None]") -> None:

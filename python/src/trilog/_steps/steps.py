@@ -66,10 +66,10 @@ class OpenWait:
 
 
 class Steps:
-    def __init__(self, attempt: Attempt) -> None:
+    def __init__(self, attempt: Attempt, scopes: Scopes, data: object) -> None:
         self._attempt = attempt
         self.names = Names(attempt.job["steps"])
-        self.scopes = Scopes(self._warn, self._note_return)
+        self.scopes = scopes
         self.outgoing = Outgoing(attempt, self.scopes, self.checked)
         self._save_numbers = itertools.count(1)
         self.open_wait: OpenWait | None = None
@@ -102,8 +102,7 @@ class Steps:
         )
         self.version = RunVersion(attempt, self.uncalled)
         self._advice = Advice(attempt)
-        self._data: object = None
-        self._defaults_cursor: object = None
+        self._data = data
         self._phase: Literal["running", "returned", "failed"] = "running"
         #: Whether the run is over, so that it starts and stores nothing more.
         self._is_over = False
@@ -113,34 +112,15 @@ class Steps:
         self._may_mistake_be_in_step = False
         attempt.log.begin_replay(self.names.count, attempt.job.get("in_wait", False))
         attempt.on_interrupted = self.scopes.discard
-        attempt.match.has_valid_input = True
 
-    def stable_input(self, data: Any) -> Any:
-        """Returns the input with the defaults that its type has generated in an earlier run."""
-        self._data = data
-        if self.workflow is None or self._attempt.queue.input is None:
-            return data
-        defaults = input_defaults.InputDefaults(self._attempt, data)
-        cursor = self.names.claim("read cursor", input_defaults.CURSOR, "cursor")
-        self._defaults_cursor = defaults.restore(cursor and cursor.value)
-        return defaults.data
-
-    @property
-    def has_new_defaults(self) -> bool:
-        return self._defaults_cursor is not None
-
-    def store_defaults(self) -> Operation[None]:
+    def store_defaults(self, cursor: object) -> Operation[None]:
         try:
-            value = as_json(self._defaults_cursor, "store them")
+            value = as_json(cursor, "store them")
         except TrilogError as error:
             advice = "A generated one changes between its runs, so generate it in a step"
             self._advice.once("defaults", f"has defaults in its input. {error}. {advice}")
         else:
             yield from self._save(input_defaults.CURSOR, {"value": value})
-
-    def _note_return(self) -> None:
-        if not self.names.called:
-            self.uncalled.note_return_before_steps()
 
     def end_handler(self, error: BaseException | None) -> float:
         """Returns how many seconds the run waits for the steps that are still running."""

@@ -58,10 +58,10 @@ def complete(attempt: Attempt, job: BaseJob[Any], result: object) -> None:
             convert(attempt.queue.output, fields.get("result"), action)
         except TrilogError as error:
             raise awaiting_repair(str(error)) from None
-    if (steps := job._own_steps) is not None:
+    if (lazy := job._lazy_steps) is not None:
         # Until now, middleware could still send messages.
-        steps.scopes.complete()
-        if messages := steps.outgoing.messages:
+        lazy.scopes.complete()
+        if lazy.created is not None and (messages := lazy.created.outgoing.messages):
             fields["messages"] = messages
     attempt.end("done", fields, ended_error())
 

@@ -87,7 +87,8 @@ class Replay(LocalRun):
         elif self.failure is not None and not isinstance(self.failure, StepError | Retry):
             self.verdict = Verdict("throws", self.failure)
         # The `finally` blocks of the handler may call further steps from now on.
-        if self._view is not None and (steps := self._view._own_steps) is not None:
+        if self._view is not None and (lazy := self._view._lazy_steps) is not None:
+            steps = lazy.get()
             called, waived = steps.names_at_refusal or (steps.names.called, steps.waived)
             self.verdict = self.verdict._replace(
                 called=tuple(called),
