@@ -443,7 +443,7 @@ const JOB_METRICS = {
     "cause",
   ),
   trilog_jobs_history_lag_seconds: gauge(
-    "Time since the oldest job finished that is not in the group's history yet.",
+    "Time since the oldest job finished that a reader of the group's history would not find yet.",
     "group",
   ),
   trilog_jobs_history_failing_seconds: gauge(

@@ -10,10 +10,12 @@ import type { EarlyCheckpointPolicy } from "../consensus/multiraft/snapshots/ear
 import { SPAN_BYTES } from "./coordinator_partition.ts";
 import type { GroupMachine } from "./machine.ts";
 
+/** `endDeferrals` asks the leader for the entries of a history, which may be another replica. */
 export function checkpointPolicyOf(
   machine: GroupMachine,
+  endDeferrals: (topic: string) => void,
   marks?: Marks,
-): Pick<EarlyCheckpointPolicy, "stateSize" | "watchOmitted"> {
+): Pick<EarlyCheckpointPolicy, "stateSize" | "onFrozen" | "watchOmitted"> {
   return {
     stateSize() {
       const { results, failures, records, outbox } = machine;
@@ -22,6 +24,11 @@ export function checkpointPolicyOf(
           (sum, { table }) => sum + table.spanCount * SPAN_BYTES,
           0,
         );
+    },
+    onFrozen() {
+      const topics = machine.results.withUnfinishedHistories()
+        .flatMap(([name]) => machine.group(name)?.settings.history?.topic ?? []);
+      for (const topic of new Set(topics)) endDeferrals(topic);
     },
     watchOmitted() {
       const [areCopied, areOutdated] = [watchHistories(machine), watchPassedRates(machine)];

@@ -13,6 +13,7 @@ import {
   ADMITTED_BACKLOG_LEVEL,
   COORDINATOR_LEVEL,
   DEBOUNCE_LEVEL,
+  DEFERRED_HISTORY_LEVEL,
   FORMER_LEASE_LEVEL,
   JOB_ERRORS_LEVEL,
   JOB_HISTORY_LEVEL,
@@ -29,6 +30,7 @@ import {
   SQS_LEVEL,
   TRANSACTION_OWNERS_LEVEL,
 } from "../base/levels.ts";
+import type { RetentionTime } from "./jobs/retention_time.ts";
 import { mixOf } from "../base/encoding/mix.ts";
 import { pack, type Packable, unpack } from "../base/encoding/msgpack.ts";
 import type { ApplyContext, StateMachine } from "../consensus/multiraft/state_machine.ts";
@@ -388,7 +390,7 @@ export class GroupMachine implements StateMachine {
       case "expire_results":
         if (levelOf(context) < JOB_RESULTS_LEVEL) return false;
         if (command.kind === "restore_results") this.restoreResults(command, timeMs);
-        else this.results.expire({ ...command, logMs: timeMs }, (one) => this.keepResultsMs(one));
+        else this.expireResults({ ...command, logMs: timeMs }, levelOf(context));
         return true;
       case "advance_history":
       case "skip_history":
@@ -531,6 +533,10 @@ export class GroupMachine implements StateMachine {
     // The restored topic has the entries of these results, and their messages may be gone.
     results.skipTo(results.nextSequence, "restored");
     this.evictResults(timeMs);
+  }
+
+  private expireResults(time: RetentionTime, level: number): void {
+    this.results.expire(time, (one) => this.keepResultsMs(one), level >= DEFERRED_HISTORY_LEVEL);
   }
 
   private moveCursor(command: CommandOf<"advance_history"> | CommandOf<"skip_history">): void {

@@ -54,6 +54,7 @@ function partitionOf(present: { nowMs: number; term: number }) {
     replica,
     startOffset: 0,
     label: "t/0",
+    deferredEntries: { delaysRetention: () => false },
     compaction: () => null,
     isUntilDone: () => false,
   };

@@ -9,8 +9,8 @@ export const jobHistoryMutants: readonly Mutant[] = [
   {
     name: "refused-entries-count-as-copied",
     file: `${GROUPS}/history/history_writer.ts`,
-    find: "builder.finish());\n    }\n  }",
-    put: "builder.finish()).catch(() => false);\n    }\n  }",
+    find: "this.options);\n    }\n  }",
+    put: "this.options).catch(() => false);\n    }\n  }",
     breaks: "A job whose entry was refused has neither an entry nor a gap.",
     killers: [PLANS],
     filter: "refused-entries-count-as-copied",

@@ -7,16 +7,19 @@
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { resolvesWithin } from "../../base/async/retry.ts";
 import { DEFERRED_HISTORY_LEVEL } from "../../base/levels.ts";
-import type { Clock } from "../../base/time/clock.ts";
+import { type Clock, sleep } from "../../base/time/clock.ts";
 import { NO_PRODUCER, readBatchHeader } from "../../protocol/batch/batch_header.ts";
 import { recordsOf } from "../../protocol/batch/batch_reader.ts";
 import { MAX_HISTORY_DEFERRAL_MS } from "../../protocol/jobs/history_appends.ts";
 import { gapOf, summaryOf } from "../../protocol/jobs/job_history.ts";
 import { COORDINATOR_PARTITIONS } from "../../protocol/jobs/work.ts";
+import type { TopicSettings } from "../../protocol/metadata.ts";
 import { TrilogError } from "../../base/errors.ts";
 
 /** A read waits this long for a coordinator, whose own wait for the entries is shorter. */
 const FLUSH_TIMEOUT_MS = 1_500;
+const RETRY_DELAY_MS = 250;
+const ALL_COORDINATORS = Array.from({ length: COORDINATOR_PARTITIONS }, (_, at) => at);
 
 /** The parts of a `ServedPartition` that this class uses. */
 export interface HistoryPartition {
@@ -29,6 +32,7 @@ export interface HistoryPartition {
 export interface HistoryHost {
   flush(coordinator: number): Promise<unknown>;
   lastBatch(): Uint8Array | undefined;
+  isReadByWorkGroup(): boolean;
 }
 
 export class DeferredEntries {
@@ -38,6 +42,8 @@ export class DeferredEntries {
   private wasReadSinceAppend = false;
   private flushing: Promise<unknown> | null = null;
   private checkedTerm = 0;
+  private hadLimit = true;
+  private flushingForLimit: Promise<unknown> | null = null;
 
   constructor(private readonly partition: HistoryPartition, private readonly clock: Clock) {}
 
@@ -59,9 +65,7 @@ export class DeferredEntries {
     this.wasReadSinceAppend = true;
     if (this.checkedTerm !== replica.raft.term) this.inheritPermissions(host);
     if (this.coordinators === null) return this.flushing;
-    const flushes = [...this.coordinators].map((coordinator) =>
-      host.flush(coordinator).catch(ignoreBecause("a history never holds up its readers"))
-    );
+    const flushes = [...this.coordinators].map((coordinator) => this.flush(host, coordinator));
     this.coordinators = null;
     const flushing: Promise<unknown> = this.flushing = resolvesWithin(
       this.clock,
@@ -71,15 +75,55 @@ export class DeferredEntries {
     return flushing;
   }
 
+  /**
+   * Must precede a deletion of messages that may be the inputs of deferred entries. Returns null if it
+   * need not wait. It never rejects.
+   */
+  beforeDeletion(): Promise<unknown> | null {
+    const { host } = this;
+    if (host === null || !this.mayExist || !host.isReadByWorkGroup()) return null;
+    const flushes = ALL_COORDINATORS.map((coordinator) => this.flush(host, coordinator));
+    return resolvesWithin(this.clock, FLUSH_TIMEOUT_MS, Promise.all(flushes));
+  }
+
+  /** Returns whether retention must wait, because entries were deferred while the topic had no limit. */
+  delaysRetention({ retentionMs, retentionBytes }: TopicSettings): boolean {
+    const hasLimit = retentionMs + retentionBytes > 0;
+    if (hasLimit && !this.hadLimit) {
+      this.flushingForLimit = this.beforeDeletion()?.then(() => this.flushingForLimit = null) ??
+        null;
+    }
+    this.hadLimit = hasLimit;
+    return this.flushingForLimit !== null;
+  }
+
+  private get mayExist(): boolean {
+    return (this.partition.clusterLevel() ?? 0) >= DEFERRED_HISTORY_LEVEL;
+  }
+
+  /** A coordinator that misses this request keeps deferring, so it is repeated while that may last. */
+  private async flush(host: HistoryHost, coordinator: number): Promise<void> {
+    const { clock, partition: { replica } } = this;
+    const endMs = clock.monotonicMs() + MAX_HISTORY_DEFERRAL_MS;
+    while (replica.isLeader && clock.monotonicMs() < endMs) {
+      const isDone = await host.flush(coordinator).then(
+        () => true,
+        ignoreBecause("a history never holds up its readers"),
+      );
+      if (isDone) return;
+      await sleep(clock, RETRY_DELAY_MS);
+    }
+  }
+
   /** A new leader does not know whom its predecessor has permitted, so it asks every coordinator once. */
   private inheritPermissions(host: HistoryHost): void {
     const { partition } = this;
-    this.checkedTerm = partition.replica.raft.term;
+    // Until the leader has applied an entry of its term, it may lack its predecessor's last append.
+    if (partition.leaderSinceMs < Infinity) this.checkedTerm = partition.replica.raft.term;
     const haveExpired =
       this.clock.monotonicMs() - partition.leaderSinceMs > MAX_HISTORY_DEFERRAL_MS;
-    const mayExist = (partition.clusterLevel() ?? 0) >= DEFERRED_HISTORY_LEVEL;
-    if (haveExpired || !mayExist || !endsWithHistory(host)) return;
-    this.coordinators = new Set(Array.from({ length: COORDINATOR_PARTITIONS }, (_, at) => at));
+    if (haveExpired || !this.mayExist || !endsWithHistory(host)) return;
+    this.coordinators = new Set(ALL_COORDINATORS);
   }
 }
 

@@ -168,7 +168,11 @@ export class FetchService {
         if (leftMs <= 0) break;
         if (!isWaiting) this.registerWaiter(readers);
         isWaiting = true;
-        for (const reader of readers) reader.discardBatches();
+        for (const reader of readers) {
+          reader.discardBatches();
+          // A fetch that waits for more bytes is still a reader after the appends that it has seen.
+          void reader.partition.deferredEntries.beforeRead();
+        }
         const watched = unopened === undefined ? readers : [...readers, unopened];
         isCancelled = await this.waits.wait(watched, leftMs, endMs, signal) === "cancelled";
         const barrier = afterWait?.();

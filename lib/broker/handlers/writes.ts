@@ -24,17 +24,27 @@ export function serveWrites(context: HandlerContext): void {
     call.received.discountStall(partition.leaderSinceMs);
     return metrics.recordProduce(request.batch, produce(partition, request, call));
   });
-  serve(process.rpc, appendHistoryMethod, async ({ coordinator, ...request }, call) => {
-    const partition = replicas.requireReplica(request.raftGroupId, request.epoch, ServedPartition);
-    // A history gives up its entries on a full disk, so it must not have many when that comes.
-    const mayDefer = partition.deferredEntries.permit(coordinator) && !partition.space.isShort();
-    call.received.discountStall(partition.leaderSinceMs);
-    await metrics.recordProduce(
-      request.batch,
-      produce(partition, { ...request, acks: "quorum" }, call),
-    );
-    return { mayDefer };
-  }, "peers");
+  serve(
+    process.rpc,
+    appendHistoryMethod,
+    async ({ coordinator, wasDeferred, ...request }, call) => {
+      const partition = replicas.requireReplica(
+        request.raftGroupId,
+        request.epoch,
+        ServedPartition,
+      );
+      // A history gives up its entries on a full disk, so it must not have many when that comes.
+      const mayDefer = partition.deferredEntries.permit(coordinator) && !partition.space.isShort();
+      call.received.discountStall(partition.leaderSinceMs);
+      const writer = wasDeferred ? "jobs" : undefined;
+      await metrics.recordProduce(
+        request.batch,
+        produce(partition, { ...request, acks: "quorum", writer }, call),
+      );
+      return { mayDefer };
+    },
+    "peers",
+  );
   serve(process.rpc, appendOutboxMethod, (request) => {
     const partition = replicas.requireReplica(request.raftGroupId, request.epoch, ServedPartition);
     const response = appendOutbox(partition, coordinatorLink, request);

@@ -33,7 +33,13 @@ import {
   type ServedPartition,
 } from "../served_partition.ts";
 import { type RerunCopier, rerunCopierFor } from "./rerun_copies.ts";
+import type { Writer } from "../../protocol/cluster/disk_writers.ts";
 import { writerOf } from "../space/dead_letter_space.ts";
+
+type ProduceRequest = RequestOf<typeof produceMethod> & {
+  /** Determines how much of the disk's margin the batch may use. By default the topic does. */
+  readonly writer?: Writer | undefined;
+};
 
 type ProduceCall =
   & Pick<Call, "caller" | "from" | "signal">
@@ -45,7 +51,7 @@ type ProduceCall =
  */
 export async function produce(
   partition: ServedPartition,
-  request: RequestOf<typeof produceMethod>,
+  request: ProduceRequest,
   call?: ProduceCall,
 ): Promise<ResponseOf<typeof produceMethod>> {
   // The library's transactions have one batch in flight, so they need neither a retry nor a queue.
@@ -56,7 +62,7 @@ export async function produce(
 
 async function checkAndAppend(
   partition: ServedPartition,
-  request: RequestOf<typeof produceMethod>,
+  request: ProduceRequest,
   call?: ProduceCall,
 ): Promise<ResponseOf<typeof produceMethod>> {
   const header = checkUnlessLarge(partition, request.batch);
@@ -163,7 +169,7 @@ export function requireKeys(partition: ServedPartition, batch: Uint8Array): void
  */
 export async function appendChecked(
   partition: ServedPartition,
-  request: Pick<RequestOf<typeof produceMethod>, "batch" | "acks"> & { readonly isLarge?: true },
+  request: Pick<ProduceRequest, "batch" | "acks" | "writer"> & { readonly isLarge?: true },
   header: BatchHeader,
   sender: Principal | null,
   ticket: BatchTicket | null = null,
@@ -185,7 +191,8 @@ export async function appendChecked(
   partition.producerOwners.admit(header, sender, verification && await verification);
   if (verification !== null) partition.batchTickets.admit(header, ticket);
   partition.memory.requireRoom("produce to");
-  partition.requireSpace("produce to", bytes.length, writerOf(partition, bytes, sender));
+  const writer = request.writer ?? writerOf(partition, bytes, sender);
+  partition.requireSpace("produce to", bytes.length, writer);
   const timeMs = partition.replica.logTimeMs();
   partition.machine.requireCapacity(header, timeMs);
   const { replica } = partition;

@@ -6,6 +6,7 @@
 import type { Clock } from "../../base/time/clock.ts";
 import {
   COORDINATOR_LEVEL,
+  DEFERRED_HISTORY_LEVEL,
   EVICTED_KEYS_LEVEL,
   QUIESCENT_COORDINATORS_LEVEL,
   QUIESCENT_WRITES_LEVEL,
@@ -44,6 +45,7 @@ import { checkpointPolicyOf } from "../../coordinator/checkpoint_policy.ts";
 import type { BrokerMemory } from "../memory/broker_memory.ts";
 import { RaftGroupMemory } from "../memory/raft_group_memory.ts";
 import { referencesLength } from "../../base/encoding/history_references.ts";
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { batchAt } from "../fetch/fetching.ts";
 
 export interface ReplicaStartOptions {
@@ -148,12 +150,18 @@ function startOfItsKind(
     );
   }
   const machine = new GroupMachine(options.limits, options.memory?.detailsPool);
+  const endDeferrals = (topic: string) => {
+    if ((options.clusterLevel?.() ?? 0) < DEFERRED_HISTORY_LEVEL) return;
+    options.flushHistory?.(manifest.partition, topic).catch(
+      ignoreBecause("a deferral also ends by itself"),
+    );
+  };
   // A snapshot of the group state replaces the log entries before it.
   const storage = {
     machine,
     store,
     compaction: "previous",
-    earlyCheckpoints: { ...earlyCheckpoints, ...checkpointPolicyOf(machine, marks) },
+    earlyCheckpoints: { ...earlyCheckpoints, ...checkpointPolicyOf(machine, endDeferrals, marks) },
     storesDueTimes: true,
     quiescentWritesLevel: QUIESCENT_COORDINATORS_LEVEL,
   } as const;
@@ -231,6 +239,9 @@ function startPartition(
   const { flushHistory } = options;
   partition.deferredEntries.host = flushHistory === undefined ? null : {
     flush: (coordinator) => flushHistory(coordinator, manifest.topic),
+    isReadByWorkGroup: () =>
+      options.assignments.replica(manifest.raftGroupId)?.untilDone === true ||
+      options.space?.isReadByWorkGroup(manifest.topic) === true,
     lastBatch: () =>
       machine.endOffset > partition.startOffset
         ? batchAt(partition, machine.endOffset - 1, "all")

@@ -101,7 +101,9 @@ export class Retention {
     const nowMs = replica.time.isStartInDoubt ? null : trustedNowMs(clockCheck);
     if (replica.diskFull) return this.freeDiskSpace(partition, settings, nowMs);
     this.compaction.enqueueIfDue(partition, settings.retentionMs, nowMs);
-    if (this.proposals.isBusy(partition)) return;
+    if (this.proposals.isBusy(partition) || partition.deferredEntries.delaysRetention(settings)) {
+      return;
+    }
     const limits = isConfirmed || partition.space.isFull()
       ? settings
       : { ...settings, retentionMs: 0 };
@@ -358,6 +360,8 @@ export async function deleteBefore(partition: ServedPartition, offset: number): 
   partition.requireLeader("delete messages of");
   partition.requireOpen("delete messages of");
   const { machine, replica } = partition;
+  const flushing = partition.deferredEntries.beforeDeletion();
+  if (flushing !== null) await flushing;
   await replica.readBarrier();
   if (offset < 0 || offset > machine.endOffset) {
     const reason = offset < 0

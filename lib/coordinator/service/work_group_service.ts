@@ -66,7 +66,7 @@ export class WorkGroupService {
     this.serveJobCounts();
     this.serveWorkPositions();
     this.options.handle(flushHistoryMethod, async (partition, { topic }) => {
-      await (await this.options.coordinatorOf(partition)).history.flushForReader(topic);
+      await (await this.options.coordinatorOf(partition)).history.endDeferrals(topic);
       return {};
     }, "peers");
     this.handleGroup(saveJobsMethod, ({ partition, call }, request) => {
@@ -122,6 +122,8 @@ export class WorkGroupService {
       const [unsent] = await Promise.all([
         deadLetters.flush(sharePartitions),
         history.flush(sharePartitions.map(({ group }) => group)),
+        // The topic may be a history, whose permissions end with it.
+        history.endDeferrals(topic),
       ]);
       return { unsent };
     }, "peers");

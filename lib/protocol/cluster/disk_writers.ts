@@ -4,7 +4,7 @@
  * Pings count the refused writers from the start of this list, so its order is part of the protocol.
  *
  * - `streams`: messages that no work group reads, including histories and job logs.
- * - `jobs`: messages that a work group reads, signals and keys.
+ * - `jobs`: messages that a work group reads, signals, keys, and the deferred entries of histories.
  * - `steps`: steps and completions that send messages.
  * - `transit`: data that was accepted earlier, such as outbox appends, dead letters and backups.
  */

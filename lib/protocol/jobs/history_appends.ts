@@ -16,7 +16,13 @@ export const MAX_HISTORY_DEFERRAL_MS = 15_000;
 export const appendHistoryMethod = method(
   "broker.append_history",
   harmlessBecause("readers recognise the copy of an entry"),
-  { ...partitionFields, batch: t.binary, coordinator: t.whole },
+  {
+    ...partitionFields,
+    batch: t.binary,
+    coordinator: t.whole,
+    /** Whether the entries have waited, so that the disk may have had room for them earlier. */
+    wasDeferred: t.flag,
+  },
   {
     /** Whether the partition's leader will call {@link flushHistoryMethod} before its next read. */
     mayDefer: t.flag,
@@ -24,7 +30,10 @@ export const appendHistoryMethod = method(
   DEFERRED,
 );
 
-/** Appends the deferred entries for a topic, and ends their deferral. It waits at most a second. */
+/**
+ * Appends the deferred entries of the groups that consume a topic or have it as their history, and ends
+ * their deferral. It waits at most a second.
+ */
 export const flushHistoryMethod = readMethod(
   "groups.flush_history",
   { ...partitionFields, topic: t.name },

@@ -18,6 +18,8 @@ export interface EarlyCheckpointPolicy {
   readonly minLevel?: number;
   /** Returns a cheap measure of the state's size, in any unit. It shows when the state has shrunk. */
   readonly stateSize?: () => number;
+  /** Is called when a state is frozen, also for a checkpoint that is not early. */
+  readonly onFrozen?: () => void;
   /** See `CheckpointOptions.watchOmitted`. */
   readonly watchOmitted?: () => IsComplete;
 }
@@ -82,6 +84,7 @@ export class EarlyCheckpoints {
 
   onFrozen(): void {
     this.frozenSize = this.options.stateSize?.() ?? 0;
+    this.options.onFrozen?.();
   }
 
   onStored(): void {

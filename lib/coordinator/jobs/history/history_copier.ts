@@ -24,7 +24,7 @@ import type { MessageSource } from "../message_source.ts";
 import type { GroupResults } from "../results/group_results.ts";
 import type { WorkGroup } from "../table/work_group.ts";
 import { entryFor, type FinishedJob, hasRun, needsMessage } from "./history_entries.ts";
-import { type HistoryTransport, HistoryWriter, withoutRetries } from "./history_writer.ts";
+import { type HistoryTransport, HistoryWriter } from "./history_writer.ts";
 import { readMessages } from "./message_reads.ts";
 import { MIN_CHECK_INTERVAL_MS } from "../check_timer.ts";
 import { MAX_HISTORY_DEFERRAL_MS } from "../../../protocol/jobs/history_appends.ts";
@@ -151,11 +151,13 @@ export class HistoryCopier {
     return this.flush(groups.filter((group) => this.isDeferred(group)));
   }
 
-  /** Ends the deferrals for a topic, whose leader has withdrawn its permission because of a reader. */
-  flushForReader(topic: string): Promise<void> {
+  /** Ends the deferrals of the groups that consume a topic or have it as their history. */
+  endDeferrals(topic: string): Promise<void> {
     const { machine } = this.options;
-    const groups = machine.allGroups().filter(({ settings }) => settings.history?.topic === topic)
-      .map(({ name }) => name).toArray();
+    const groups = machine.allGroups().filter(({ settings: { history }, sharePartitions }) =>
+      history &&
+      (history.topic === topic || sharePartitions.values().some((one) => one.topic === topic))
+    ).map(({ name }) => name).toArray();
     const flushed = this.flushDeferred(groups);
     for (const results of groups.flatMap((group) => machine.results.of(group) ?? [])) {
       const copying = this.copyingOf(results);
@@ -171,7 +173,7 @@ export class HistoryCopier {
     if (!before || (before.topic === history?.topic && before.inputs === history.inputs)) {
       return null;
     }
-    return this.flushForReader(before.topic);
+    return this.endDeferrals(before.topic);
   }
 
   isDeferred(group: string): boolean {
@@ -252,10 +254,11 @@ export class HistoryCopier {
       details: machine.details.of(group.name, result.sequence),
       hasRun: hasRun(group, result, machine.details),
     }));
-    // Retries would keep finished jobs on a disk whose margin is meant for new ones.
-    const isRefused = copying.failure?.code === "disk_full";
-    const transport = isRefused ? withoutRetries(historyTransport) : historyTransport;
-    const writer = await HistoryWriter.open(transport, topic, group.name);
+    const writer = await HistoryWriter.open(historyTransport, topic, group.name, {
+      // Retries would keep finished jobs on a disk whose margin is meant for new ones.
+      isSingleAttempt: copying.failure?.code === "disk_full" || undefined,
+      wasDeferred: copying.deferredUntilMs !== null,
+    });
     const found = await readMessages(messages, jobs, leaderLimitsOf(this.options).windowBytes);
     copying.passLength = nextPassLength(copying.passLength, jobs.length, found.length);
     const released = await this.releasedJobs(group.name, results, jobs, found);
@@ -274,7 +277,8 @@ export class HistoryCopier {
     }
     const topics = new Set(group.sharePartitions.values().map(({ topic }) => topic));
     const mayDefer = writer.mayDefer &&
-      (await Promise.all([...topics].map(historyTransport.keepsMessages))).every(Boolean);
+      (await Promise.all([...topics].map(historyTransport.keepsMessages))).every(Boolean) &&
+      machine.group(group.name)?.settings.history?.topic === topic;
     return { hasMore: found.length < uncopied.length, mayDefer };
   }
 

@@ -1,5 +1,6 @@
 /** This module makes a coordinator's requests to the topics of histories, with the authority of a server. */
 
+import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import { type Client, REQUEST_TIMEOUT_MS } from "../../../client/client.ts";
 import { appendHistoryMethod, produceMethod } from "../../../protocol/mod.ts";
@@ -20,10 +21,10 @@ export function historyTransport(
       return await messages.partitions(topic)
         .then(() => false, (thrown) => toTrilogError(thrown).code === "no_such_topic");
     },
-    async append({ topic, partition, raftGroupId }, batch, isSingleAttempt) {
+    async append({ topic, partition, raftGroupId }, batch, { isSingleAttempt, wasDeferred }) {
       const bounds = { deadlineMs: REQUEST_TIMEOUT_MS, pin: { raftGroupId }, isSingleAttempt };
       if (replica.level >= DEFERRED_HISTORY_LEVEL) {
-        const request = { batch, coordinator };
+        const request = { batch, coordinator, wasDeferred };
         return (await client.partitionRequest(
           topic,
           partition,
@@ -39,8 +40,8 @@ export function historyTransport(
     keepsMessages: (topic) =>
       client.recentTopic(topic).then(
         ({ settings }) => settings.retentionMs + settings.retentionBytes === 0,
-        () => false,
-      ),
+        ignoreBecause("nothing is deferred if the limits are unknown"),
+      ).then(Boolean),
     async *tail(target, count) {
       const end = await messages.offset(target, "latest");
       for (let offset = Math.max(0, end - count); offset < end;) {

@@ -12,6 +12,11 @@ import {
   summaryOf,
 } from "../../../protocol/jobs/job_history.ts";
 
+export interface AppendOptions {
+  readonly isSingleAttempt: true | undefined;
+  readonly wasDeferred: boolean;
+}
+
 /** The requests that a coordinator makes to the topic of a history. */
 export interface HistoryTransport {
   /** Rejects with `no_such_topic`, possibly because the cached metadata is older than the topic. */
@@ -19,7 +24,7 @@ export interface HistoryTransport {
   /** Returns whether the latest metadata lacks a topic. */
   isDeleted(topic: string): Promise<boolean>;
   /** Returns whether the partition permits the next entries to be deferred. */
-  append(target: PartitionRef, batch: Uint8Array, isSingleAttempt?: true): Promise<boolean>;
+  append(target: PartitionRef, batch: Uint8Array, options: AppendOptions): Promise<boolean>;
   /** Returns whether a topic has no limit that could delete the message of a finished job. */
   keepsMessages(topic: string): Promise<boolean>;
   /** Yields the last `count` messages of a partition, oldest first. */
@@ -40,16 +45,18 @@ export class HistoryWriter {
     private readonly transport: HistoryTransport,
     private readonly target: PartitionRef,
     private readonly group: string,
+    private readonly options: AppendOptions,
   ) {}
 
   static async open(
     transport: HistoryTransport,
     topic: string,
     group: string,
+    options: AppendOptions,
   ): Promise<HistoryWriter> {
     const partitions = await transport.partitions(topic);
     const target = partitions[partitionOfKey(utf8(group), partitions.length)];
-    return new HistoryWriter(transport, target, group);
+    return new HistoryWriter(transport, target, group, options);
   }
 
   /** Appends messages in their order. */
@@ -59,11 +66,11 @@ export class HistoryWriter {
       builder ??= new BatchBuilder(INITIAL_BATCH_BYTES);
       builder.add(key, value, timestampMs, headers);
       if (builder.sizeBytes < BATCH_BYTES) continue;
-      this.mayDefer = await this.transport.append(this.target, builder.finish());
+      this.mayDefer = await this.transport.append(this.target, builder.finish(), this.options);
       builder = null;
     }
     if (builder !== null) {
-      this.mayDefer = await this.transport.append(this.target, builder.finish());
+      this.mayDefer = await this.transport.append(this.target, builder.finish(), this.options);
     }
   }
 
@@ -83,8 +90,4 @@ export class HistoryWriter {
     const fromMs = Math.min(coveredMs, toMs);
     await this.append([encodeGap({ group, fromMs, toMs, reason: "restored" })]);
   }
-}
-
-export function withoutRetries(transport: HistoryTransport): HistoryTransport {
-  return { ...transport, append: (target, batch) => transport.append(target, batch, true) };
 }

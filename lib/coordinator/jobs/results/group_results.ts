@@ -92,6 +92,10 @@ export class GroupResults {
     return this.cursor && (this.oldestFirst(this.cursor.next).next().value ?? null);
   }
 
+  get isOldestUncopied(): boolean {
+    return (this.oldest?.sequence ?? -1) >= (this.cursor?.next ?? Infinity);
+  }
+
   /** Whether entries or a gap wait to be appended to the group's history. */
   get hasUnfinishedHistory(): boolean {
     const { cursor, newest } = this;

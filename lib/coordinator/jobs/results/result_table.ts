@@ -98,17 +98,22 @@ export class ResultTable {
     );
   }
 
-  /** Returns whether {@link expire} would delete any result. */
+  /** Returns whether {@link expire} would delete any result that no history needs. */
   hasExpired(time: RetentionTime, keepMsOf: (group: string) => number): boolean {
-    return this.groups.entries().some(([name, { oldest }]) =>
-      oldest !== null && isOlderThan(oldest.endedAtMs, keepMsOf(name), time)
+    return this.groups.entries().some(([name, { oldest, isOldestUncopied }]) =>
+      oldest !== null && !isOldestUncopied && isOlderThan(oldest.endedAtMs, keepMsOf(name), time)
     );
   }
 
-  expire(time: RetentionTime, keepMsOf: (group: string) => number): void {
+  /**
+   * With `keepsUncopied`, a result outlasts its time until it has its entry. The servers may have been
+   * down for that long while the entry was deferred. The copier gives it up if the history is stalled.
+   */
+  expire(time: RetentionTime, keepMsOf: (group: string) => number, keepsUncopied: boolean): void {
     for (const [name, group] of this.groups) {
       const keepMs = keepMsOf(name);
       while (group.oldest !== null && isOlderThan(group.oldest.endedAtMs, keepMs, time)) {
+        if (keepsUncopied && group.isOldestUncopied) break;
         group.removeOldest("stalled");
       }
     }
