@@ -78,7 +78,7 @@ Deno.test("a queue whose dead jobs fill its room has metrics, however many queue
   const partitionWith = (name, bytes) => {
     const table = { listIn: () => [{ from: 0, to: 1 }] };
     const group = { name, settings: { steps: true }, sharePartitions: [{ number: 1, table }] };
-    const records = { bytes, of: () => ({}), within: () => [{ bytes }] };
+    const records = { bytes, of: () => ({}), within: () => [{ bytes, steps: [] }] };
     const outbox = { dropped: new Map(), groupBytes: new Map() };
     const sizes = { maxRecordsBytes: 100, projectedRecordsBytes: 100 };
     return {
@@ -86,6 +86,7 @@ Deno.test("a queue whose dead jobs fill its room has metrics, however many queue
         list: () => [group],
         group: () => group,
         sharePartitionsOf: () => [],
+        results: { of: () => undefined },
         records,
         outbox,
       },
