@@ -26,4 +26,22 @@ export const jobHistoryMutants: readonly Mutant[] = [
     killers: [PLANS],
     filter: "stalled-history-withholds-jobs",
   },
+  {
+    name: "read-misses-deferred-entries",
+    file: "lib/broker/fetch/deferred_entries.ts",
+    find: "if (mayDefer) (this.coordinators ??= new Set()).add(coordinator);",
+    put: "void coordinator;",
+    breaks: "A reader of a history gets an entry up to 15 seconds late.",
+    killers: [PLANS],
+    filter: "read-misses-deferred-entries",
+  },
+  {
+    name: "deferred-results-expire",
+    file: `${GROUPS}/results/group_results.ts`,
+    find: "return (this.oldest?.sequence ?? -1) >= (this.cursor?.next ?? Infinity);",
+    put: "return false;",
+    breaks: "A history has a gap after its servers have been down or asleep.",
+    killers: [PLANS],
+    filter: "deferred-results-expire",
+  },
 ];

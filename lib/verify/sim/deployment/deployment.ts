@@ -24,6 +24,7 @@ import { BrokerMachine, ManagerMachine, ServerMachine } from "./servers.ts";
 import { Oracles } from "./watched_host.ts";
 import { BrokenInvariant } from "../groups/oracle.ts";
 import { Marks } from "../../../base/marks.ts";
+import type { GroupMachine } from "../../../coordinator/machine.ts";
 import type { WorkGroupCoordinator } from "../../../coordinator/jobs/coordinator.ts";
 
 /**
@@ -58,6 +59,8 @@ export class Deployment extends World<Machine> implements DeploymentContext {
 
   /** The Raft groups in which a fault may have damaged a replica. */
   readonly damagedGroups = new Set<string>();
+  /** The coordinator of the last term in which the replica of a state machine has led. */
+  readonly dispatchers = new WeakMap<GroupMachine, WorkGroupCoordinator>();
   /** The Raft groups that have had at least three voters. */
   private readonly groupsWithThreeVoters = new Set<string>();
   /** Some judges look up a coordinator after every step. */

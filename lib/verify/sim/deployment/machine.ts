@@ -24,6 +24,7 @@ import type { SimStreams } from "../network/streams.ts";
 import { subDisk } from "../disk/sub_disk.ts";
 import type { DeploymentOptions } from "./options.ts";
 import { type Oracles, WatchedHost } from "./watched_host.ts";
+import type { GroupMachine } from "../../../coordinator/machine.ts";
 import type { Marks } from "../../../base/marks.ts";
 import type {
   RoundObserver,
@@ -44,6 +45,7 @@ export interface DeploymentContext extends MachineWorld<Machine> {
   readonly oracles: Oracles;
   readonly marks: Marks;
   afterBackupDelay(machine: Machine, delayMs: number): void;
+  readonly dispatchers: WeakMap<GroupMachine, WorkGroupCoordinator>;
   /** Called after each dispatch round of a machine. */
   checkCoordinator(machine: Machine, coordinator: WorkGroupCoordinator): void;
   /** Called with each new coordinator of a machine. */

@@ -109,6 +109,7 @@ export class BrokerMachine extends Machine {
         this.world.checkCoordinator(this, coordinator),
       observeRounds: (coordinator: WorkGroupCoordinator, options: WorkGroupCoordinatorOptions) => {
         this.world.observeMessages(options.messages);
+        this.world.dispatchers.set(options.machine, coordinator);
         return this.world.observeRounds(this, coordinator, options);
       },
       wrapMessages: (source: MessageSource, clock: Clock) => this.world.wrapMessages(source, clock),

@@ -255,3 +255,19 @@ Deno.test("the checkpoint of a follower does not wait for the end of a deferral"
     undefined,
     {},
   ));
+
+Deno.test("the reads of an ordinary topic ask no coordinator, and inspect it once in a term", () =>
+  deferring(async ({ client, historyLeader, wait }) => {
+    await client.createTopic("plain");
+    await client.offset("plain", 0, "latest");
+    const server = historyLeader();
+    server.keepDown("kill");
+    server.bringBack();
+    await wait(3_000);
+    await client.offset("plain", 0, "latest");
+    const { host } = server.broker.servedReplica("plain", 0).deferredEntries;
+    let calls = 0;
+    host.flush = host.lastBatch = () => void (calls += 1);
+    for (let at = 0; at < 3; at += 1) await client.offset("plain", 0, "latest");
+    assertEquals(calls, 0);
+  }));

@@ -4,6 +4,7 @@
  */
 
 import { displayText } from "../../../../../base/encoding/bytes.ts";
+import { DEFERRED_HISTORY_LEVEL } from "../../../../../base/levels.ts";
 import type { BatchRecord } from "../../../../../protocol/batch/batch_reader.ts";
 import { coordinatorPartitionOf } from "../../../../../client/connection/coordinators.ts";
 import {
@@ -17,6 +18,7 @@ import {
 import { COORDINATOR_TOPIC } from "../../../../../protocol/mod.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import type { Message } from "../../messages.ts";
+import { firstLevelOf } from "../../plan.ts";
 import type { MixWorld } from "../../world.ts";
 import { machineOf } from "../steps/backlog.ts";
 import type { Ending } from "./replicas.ts";
@@ -176,6 +178,13 @@ export class HistoryAudit {
     return found?.excuse ?? (messages.mayHaveExpired(HISTORY, fromMs) ? "retention" : null);
   }
 
+  /** Where entries are deferred, their results do not expire, so only a failed pass gives them up. */
+  private mayHaveGivenUp(): boolean {
+    const { plan, deployment } = this.world;
+    return firstLevelOf(plan.cluster) < DEFERRED_HISTORY_LEVEL ||
+      deployment.marks.counts.has("history_skipped");
+  }
+
   /** A failover is the cause of no gap. */
   private hasCause(reason: GapReason): boolean {
     const { history, plan: { cluster: { limits, memory }, events } } = this.world;
@@ -186,7 +195,7 @@ export class HistoryAudit {
       case "disk_full":
         return hasPeriod("full_history") || events.some(({ kind }) => kind.includes("disk"));
       case "stalled":
-        return hasPeriod("sleep", "outage");
+        return hasPeriod("sleep", "outage") && this.mayHaveGivenUp();
       case "restored":
         return hasPeriod("restore");
       case "deleted":

@@ -4,6 +4,7 @@ import { JOB_HISTORY_LEVEL } from "../../../../../base/levels.ts";
 import { counted, formatDuration } from "../../../../../base/text/units.ts";
 import { drawDuration } from "../../faults/machines.ts";
 import { actionsOf, type Workload } from "../../workload.ts";
+import { READ_KINDS, readHistory } from "./reads.ts";
 import { drawRerun } from "./reruns.ts";
 import { RunningHistory } from "./running.ts";
 import { drawSearch } from "./searches.ts";
@@ -45,6 +46,17 @@ const searchOrders = action({
   run: (plan, running) => running.search(plan),
 });
 
+const readOrderHistory = action({
+  role: "client",
+  summary: "a program reads the topic of a history",
+  weight: 3,
+  atMost: 8,
+  draw: (random) => ({ by: random.pick(READ_KINDS) }),
+  describe: ({ by }) =>
+    `a program ${by === "fetch" ? "fetches from" : "asks for the end of"} ${HISTORY}`,
+  run: ({ by }, { world, session }) => readHistory(world, session, by),
+});
+
 const readOrderLog = action({
   role: "client",
   summary: "a program reads the log lines of a job",
@@ -83,7 +95,12 @@ export const history: Workload<Settings, RunningHistory> = {
   minLevel: JOB_HISTORY_LEVEL,
   weight: 0.7,
   programs: ["worker"],
-  requests: ["broker.produce", "broker.fetch_ranges"],
+  requests: [
+    "broker.produce",
+    "broker.append_history",
+    "broker.fetch_ranges",
+    "groups.flush_history",
+  ],
   favours: ["crash", "recreate", "sleep"],
   plan: drawSettings,
   describe: ({ steps, inputs, workers }) =>
@@ -101,6 +118,7 @@ export const history: Workload<Settings, RunningHistory> = {
     add_orders: addOrders,
     cancel_order: cancelOrder,
     search_orders: searchOrders,
+    read_order_history: readOrderHistory,
     read_order_log: readOrderLog,
     rerun_orders: rerunOrders,
     stall_history: stallHistory,

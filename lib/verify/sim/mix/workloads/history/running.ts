@@ -2,6 +2,7 @@
 
 import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
 import { toTrilogError } from "../../../../../base/errors.ts";
+import { DEFERRED_HISTORY_LEVEL } from "../../../../../base/levels.ts";
 import { PermanentError } from "../../../../../client/mod.ts";
 import type { Queue } from "../../../../../client/queues/queue.ts";
 import type { QueueSettings } from "../../../../../client/queues/queue_types.ts";
@@ -16,6 +17,7 @@ import { backlogOf } from "../steps/backlog.ts";
 import { startWorker, withoutStack } from "../workers.ts";
 import { HistoryAudit } from "./audit.ts";
 import { OrderLogs } from "./logs.ts";
+import { PASS_MS, READ_KINDS, readHistory } from "./reads.ts";
 import { rerunOrders, type RerunPlan } from "./reruns.ts";
 import { HistoryReplicas, type Refusal } from "./replicas.ts";
 import { JudgedSearch, type SearchPlan } from "./searches.ts";
@@ -83,6 +85,7 @@ export class RunningHistory implements RunningWorkload {
     const refusal = { code: "overloaded" } as const;
     await this.open();
     if (!this.isAssisting) this.world.judge.watch(this.cancelDeadJobs());
+    if (this.world.level >= DEFERRED_HISTORY_LEVEL) await this.probeDeferral();
     await this.world.throughout("stalled_history", "", async () => {
       this.replicas.refusals.add(refusal);
       for (let left = 2; left > 0; await this.world.sleep(100)) {
@@ -193,6 +196,15 @@ export class RunningHistory implements RunningWorkload {
     const { operator } = this.world;
     this.queues.delete(operator);
     await operator.retried(() => this.queueOf(operator).describe(), ["no_such_topic"]);
+  }
+
+  /** Most reads of the load meet a fault, and are not judged. */
+  private async probeDeferral(): Promise<void> {
+    const { world } = this;
+    for (let left = 3; left > 0; await world.sleep(2 * PASS_MS)) {
+      if (await this.completesJob()) left -= 1;
+    }
+    await readHistory(world, this.session, READ_KINDS[world.plan.seed % READ_KINDS.length]);
   }
 
   private async completesJob(): Promise<boolean> {
