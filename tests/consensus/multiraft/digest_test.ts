@@ -9,6 +9,7 @@ import type { Packable } from "../../../lib/base/encoding/msgpack.ts";
 import type { Random } from "../../../lib/base/prng.ts";
 import { HeartbeatCoalescer } from "../../../lib/consensus/multiraft/idle/heartbeat_coalescing.ts";
 import {
+  type CoalescedHeartbeat,
   coalescedHeartbeatCodec,
   FrameKind,
   PROCESS_GROUP,
@@ -135,4 +136,47 @@ Deno.test("a follower whose log differs from its leader's does not quiesce, and 
   assertEquals([b.quiescent, b.take(FrameKind.wake).map(({ group }) => group)], [[], ["g1"]]);
   b.coalescer.onQuiesce("a", b.get("g1"), { term: 3, lastIndex: 7 }, 10_000);
   assertEquals(b.quiescent, ["g1"]);
+});
+
+/** Returns `b`, which follows `a` in g1 and leads g2, and the heartbeat that it gets from `a`. */
+function withLeadersOnBothSides(): { b: Side; heartbeat: CoalescedHeartbeat } {
+  const [a, b] = [new Side("a", true), new Side("b", false)];
+  a.coalescer.tryQuiesce(a.get("g1"), 10_000);
+  b.coalescer.onQuiesce("a", b.get("g1"), { term: 3, lastIndex: 7 }, 10_000);
+  Object.assign(b.get("g2").raft, { role: "leader", leader: "b", caughtUpMembers: () => ["a"] });
+  b.coalescer.tryQuiesce(b.get("g2"), 10_000);
+  for (const side of [a, b]) side.coalescer.tick(10_000);
+  b.sent.length = 0;
+  const [{ content }] = a.take(FrameKind.beat);
+  return { b, heartbeat: coalescedHeartbeatCodec.decode(content, "beat") };
+}
+
+const kindsSentBy = (side: Side) => side.sent.splice(0).map(({ kind }) => kind);
+
+Deno.test("a reply travels with the next coalesced heartbeat in its direction", () => {
+  const { b, heartbeat } = withLeadersOnBothSides();
+  b.coalescer.onHeartbeat("a", heartbeat, 10_010);
+  b.coalescer.tick(10_020);
+  assertEquals(kindsSentBy(b), []);
+  b.coalescer.tick(10_050);
+  assertEquals(kindsSentBy(b), [FrameKind.beatReply, FrameKind.beat]);
+  b.coalescer.tick(10_100);
+  assertEquals(kindsSentBy(b), [FrameKind.beat]);
+});
+
+Deno.test("a deferred reply is sent although the process no longer leads any group", () => {
+  const { b, heartbeat } = withLeadersOnBothSides();
+  b.coalescer.onHeartbeat("a", heartbeat, 10_010);
+  b.coalescer.wake(b.get("g2"));
+  b.coalescer.tick(10_050);
+  assertEquals(kindsSentBy(b), [FrameKind.beatReply]);
+});
+
+Deno.test("a reply is not deferred if the digests differ, or if an earlier reply still waits", () => {
+  const { b, heartbeat } = withLeadersOnBothSides();
+  b.coalescer.onHeartbeat("a", { ...heartbeat, digest: 1 }, 10_010);
+  assertEquals(kindsSentBy(b), [FrameKind.beatReply]);
+  b.coalescer.onHeartbeat("a", heartbeat, 10_020);
+  b.coalescer.onHeartbeat("a", heartbeat, 10_030);
+  assertEquals(kindsSentBy(b), [FrameKind.beatReply]);
 });

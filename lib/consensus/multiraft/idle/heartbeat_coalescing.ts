@@ -33,7 +33,9 @@
  *   leader (see returning_members.ts).
  *
  * The coalesced heartbeat and its reply concern a pair of processes. If the digest that they carry
- * differs from the local digest for 100 ms, some groups wake.
+ * differs from the local digest for 100 ms, some groups wake. If the digests match and the receiver
+ * sends coalesced heartbeats in the other direction, its reply travels with the next of those. That
+ * saves a write to the socket and a wake-up of the peer, and no election waits for a reply.
  *
  * Failure cases, and how each is resolved:
  * - The leader's replica is closed (it is quarantined, or its broker drops it): The leader sends
@@ -137,6 +139,8 @@ interface PeerProcess {
   readonly followedGroups: QuiescentGroups;
   /** The digest that was sent with the latest coalesced heartbeat. */
   sentDigest: number;
+  /** The sequence number of the reply that waits for the next coalesced heartbeat to the peer. */
+  deferredReply: number | null;
 }
 
 export class HeartbeatCoalescer {
@@ -400,17 +404,28 @@ export class HeartbeatCoalescer {
         });
         this.markUnresponsive(peer);
       }
-      if (peer.led.size > 0 && nowMs - peer.lastSentMs >= this.timing.intervalMs * DUE_FRACTION) {
-        peer.lastSentMs = nowMs;
-        peer.sequence += 1;
-        peer.sentDigest = peer.led.digest;
-        const heartbeat = coalescedHeartbeatCodec.encode({
-          sequence: peer.sequence,
-          digest: peer.led.digest,
-        });
-        this.context.send(id, PROCESS_GROUP, [FrameKind.beat, heartbeat]);
+      if (nowMs - peer.lastSentMs >= this.timing.intervalMs * DUE_FRACTION) {
+        if (peer.deferredReply !== null) this.sendReply(id, peer, peer.deferredReply);
+        if (peer.led.size > 0) this.sendHeartbeat(id, peer, nowMs);
       }
     }
+  }
+
+  private sendHeartbeat(id: ReplicaId, peer: PeerProcess, nowMs: number): void {
+    peer.lastSentMs = nowMs;
+    peer.sequence += 1;
+    peer.sentDigest = peer.led.digest;
+    const heartbeat = { sequence: peer.sequence, digest: peer.sentDigest };
+    this.send(id, FrameKind.beat, heartbeat);
+  }
+
+  private sendReply(id: ReplicaId, peer: PeerProcess, sequence: number): void {
+    peer.deferredReply = null;
+    this.send(id, FrameKind.beatReply, { sequence, digest: peer.followedGroups.digest });
+  }
+
+  private send(id: ReplicaId, kind: number, content: CoalescedHeartbeat): void {
+    this.context.send(id, PROCESS_GROUP, [kind, coalescedHeartbeatCodec.encode(content)]);
   }
 
   /**
@@ -441,8 +456,11 @@ export class HeartbeatCoalescer {
   onHeartbeat(from: ReplicaId, { sequence, digest }: CoalescedHeartbeat, nowMs: number): void {
     const peer = this.peer(from);
     peer.lastHeartbeatMs = nowMs;
-    const reply = coalescedHeartbeatCodec.encode({ sequence, digest: peer.followedGroups.digest });
-    this.context.send(from, PROCESS_GROUP, [FrameKind.beatReply, reply]);
+    const { intervalMs, timeoutMs } = this.timing;
+    const mayDefer = peer.led.size > 0 && digest === peer.followedGroups.digest &&
+      peer.deferredReply === null && timeoutMs >= MIN_INTERVALS_TO_DEFER * intervalMs;
+    if (mayDefer) peer.deferredReply = sequence;
+    else this.sendReply(from, peer, sequence);
     this.wakeOnDigestMismatch(peer.followedGroups, digest, nowMs);
   }
 
@@ -450,10 +468,12 @@ export class HeartbeatCoalescer {
     const peer = this.peer(from);
     peer.lastReplyMs = nowMs;
     peer.isUnresponsive = false;
-    // Only the reply to the latest coalesced heartbeat is comparable, and only if the local digest
-    // has not changed since.
-    if (sequence !== peer.sequence || peer.led.digest !== peer.sentDigest) return;
-    this.wakeOnDigestMismatch(peer.led, digest, nowMs);
+    // A difference counts only in the reply to the latest coalesced heartbeat, and only if the local
+    // digest has not changed since.
+    const isComparable = sequence === peer.sequence && peer.led.digest === peer.sentDigest;
+    if (isComparable || digest === peer.led.digest) {
+      this.wakeOnDigestMismatch(peer.led, digest, nowMs);
+    }
   }
 
   /**
@@ -495,6 +515,7 @@ export class HeartbeatCoalescer {
         led: new QuiescentGroups(),
         followedGroups: new QuiescentGroups(),
         sentDigest: 0,
+        deferredReply: null,
       };
       this.peers.set(id, peer);
     }
@@ -507,6 +528,11 @@ export class HeartbeatCoalescer {
  * early or late.
  */
 const DUE_FRACTION = 0.82;
+/**
+ * Replies are deferred only if the timeout is at least this many heartbeat intervals. An idle
+ * process ticks every second interval, so two deferred replies can be four intervals apart.
+ */
+const MIN_INTERVALS_TO_DEFER = 6;
 /**
  * The request with which a leader searches for a left-out member. Every release refuses it, because
  * no leader has the term 0. A member that agreed would be in only one of the two digests.
