@@ -40,7 +40,8 @@ export function jsonOf(
     : jobValue(value, owner, options) as string;
   const reason = maxBytes === undefined ? null : exceededLimitOf(text, maxBytes);
   if (reason === null) return text;
-  throw new TrilogError("value_too_large", `Cannot store ${owner}: ${reason}`);
+  const advice = "Store it elsewhere, and keep a reference to it";
+  throw new TrilogError("value_too_large", `Cannot store ${owner}: ${reason}. ${advice}`);
 }
 
 /** The inverse of {@link jsonOf}. */

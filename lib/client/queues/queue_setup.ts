@@ -1,5 +1,6 @@
 /** This module creates the topic and the work group of a queue or a subscription. */
 
+import { awaitedLater } from "../../base/async/deferred.ts";
 import { errorReason } from "../../base/async/failures.ts";
 import { sleep } from "../../base/time/clock.ts";
 import {
@@ -244,7 +245,9 @@ export class QueueSetup {
   /** Makes the checks of {@link createOrFail} at the same time, and returns whether nothing is missing. */
   private async isComplete(): Promise<boolean> {
     const { client, topic, outputTopics, request: { limits } } = this;
-    const surveying = surveyTopics(client, topic, outputTopics, Boolean(limits.workflow));
+    const surveying = awaitedLater(
+      surveyTopics(client, topic, outputTopics, Boolean(limits.workflow)),
+    );
     const group = await this.requireOwnGroup();
     // A user who may not see the group may not configure it either.
     if (group === null) return (await surveying).topic !== null;

@@ -99,7 +99,7 @@ Deno.test("a value past a limit makes its job dead, with an error that names the
         (await failure((await orders.add(sizes)).result(), "job_failed")).message;
       assertStringIncludes(
         await errorOf([4 * MIB + 1]),
-        'step "page 0": its JSON is larger than the limit of 4194304 bytes',
+        'step "page 0": its JSON is larger than the limit of 4194304 bytes. Store it elsewhere',
       );
       assertStringIncludes(
         await errorOf([MIB, MIB, 10]),
