@@ -28,6 +28,7 @@ const BY_READERS = [
   [["inspect *", "consume *"], [
     "step name",
     "step value",
+    "large value",
     "cursor",
     "signal value",
     "pending signal",
@@ -78,9 +79,14 @@ export interface Target {
   readonly group?: string;
   readonly offset: number;
   readonly id: string;
+  /** The references with which the job's large values are read. */
+  readonly largeValues?: readonly { name: string; id: string; bytes: number }[];
 }
 
 const QUEUE_OPTIONS = { version: 1, partitions: 1, retries: 1, backoffMs: 3_600_000 };
+
+/** A timeline omits a value of this size, so only a download can reveal it. */
+const LARGE_VALUE_BYTES = 1_100_000;
 
 /** The state in which each handler leaves its job. */
 const OUTCOMES = {
@@ -121,8 +127,17 @@ async function handle(job, children, mail) {
       });
     await job.children("children", [child(false), child(true)]);
   }
+  if (outcome === "waiting") {
+    await job.step("page", () => markerOf("large value").padEnd(LARGE_VALUE_BYTES, "x"));
+  }
   await job.waitFor("first");
   await job.waitFor("second");
+}
+
+async function largeValuesOf({ root }: SecuredCluster, id: string) {
+  const { body } = await root.http("GET /groups/plans/job/timeline", { id });
+  return JSON.parse(body).steps.filter((step) => step.value_id)
+    .map((step) => ({ name: step.name, id: step.value_id, bytes: step.omitted_bytes }));
 }
 
 /** Leaves a job in each state, and returns those jobs and their children. */
@@ -151,7 +166,8 @@ async function plantJobs(cluster: SecuredCluster): Promise<Target[]> {
     await cluster.sleep(5_000);
     const status = await job.status();
     assertEquals(status.state, state, JSON.stringify(status));
-    targets.push({ queue: "plans", offset: targets.length, id });
+    const largeValues = outcome === "waiting" ? await largeValuesOf(cluster, id) : undefined;
+    targets.push({ queue: "plans", offset: targets.length, id, largeValues });
   }
   await plans.schedules.set("yearly", { cron: "0 0 1 1 *", data: markerOf("schedule data") });
   const child = (waits, offset) => ({

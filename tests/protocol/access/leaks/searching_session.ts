@@ -12,6 +12,8 @@ import { type Kind, kindsIn, type Target } from "./markers.ts";
 const DECLARATIONS = Object.assign({}, ...Object.values(SUBJECTS));
 /** A stream is read for this long, on virtual time. */
 const STREAM_MS = 1_500;
+/** A piece of this size holds the marker at the start of a large value. */
+const PIECE_BYTES = 1_000;
 
 function fits({ request: codec }, request): boolean {
   try {
@@ -26,13 +28,14 @@ function fits({ request: codec }, request): boolean {
 function nativeSelections(
   cluster: SecuredCluster,
   method: string,
-  { queue, group = queue, offset, id }: Target,
+  { queue, group = queue, offset, id, largeValues }: Target,
 ) {
   const place = { topic: queue, partition: 0, offset };
   const partition = method.startsWith("groups.")
     ? cluster.coordinatorOf(group)
     : cluster.partition(queue);
-  const common = { ...partition, ...place, group, topics: [queue], limit: 100, from: 0 };
+  const piece = largeValues && { values: largeValues, maxBytes: PIECE_BYTES };
+  const common = { ...partition, ...place, ...piece, group, topics: [queue], limit: 100, from: 0 };
   return [
     { ...common, address: { ...place, raftGroupId: null }, id: null },
     { ...common, address: null, id },
@@ -44,8 +47,9 @@ function nativeSelections(
 }
 
 /** Returns the ways in which the parameters of a route can select a job. */
-function httpSelections({ queue, group = queue, offset, id }: Target) {
-  const common = { topic: queue, group, partition: 0, offset };
+function httpSelections({ queue, group = queue, offset, id, largeValues }: Target) {
+  const piece = largeValues && { large_values: largeValues, max_bytes: PIECE_BYTES };
+  const common = { topic: queue, group, partition: 0, offset, ...piece };
   const logs = [`${queue}/0`, `${COORDINATOR_TOPIC}/${coordinatorPartitionOf(group)}`];
   return [
     { ...common, address: `${queue}/0/${offset}` },
