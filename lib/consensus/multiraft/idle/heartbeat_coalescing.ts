@@ -456,12 +456,17 @@ export class HeartbeatCoalescer {
   onHeartbeat(from: ReplicaId, { sequence, digest }: CoalescedHeartbeat, nowMs: number): void {
     const peer = this.peer(from);
     peer.lastHeartbeatMs = nowMs;
-    const { intervalMs, timeoutMs } = this.timing;
     const mayDefer = peer.led.size > 0 && digest === peer.followedGroups.digest &&
-      peer.deferredReply === null && timeoutMs >= MIN_INTERVALS_TO_DEFER * intervalMs;
+      peer.deferredReply === null && this.hasTimeToDefer;
     if (mayDefer) peer.deferredReply = sequence;
     else this.sendReply(from, peer, sequence);
     this.wakeOnDigestMismatch(peer.followedGroups, digest, nowMs);
+  }
+
+  /** With hundreds of groups, frames wait for each other and may need the whole timeout. */
+  private get hasTimeToDefer(): boolean {
+    const { intervalMs, timeoutMs } = this.timing;
+    return timeoutMs >= MIN_INTERVALS_TO_DEFER * intervalMs && this.context.loadExtensionMs() === 0;
   }
 
   onHeartbeatReply(from: ReplicaId, { sequence, digest }: CoalescedHeartbeat, nowMs: number): void {
