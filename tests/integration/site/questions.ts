@@ -19,7 +19,7 @@ export const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
   ],
   "What happens when a worker crashes?": [
     "jobs/worker-details.html#when-a-worker-dies",
-    "jobs/worker-details.html#jobs-that-crash-their-worker",
+    "jobs/worker-details.html#poison-jobs-that-crash-their-worker",
     "jobs/workers.html#long-jobs-and-the-lease",
     "jobs/retries.html#a-job-may-run-twice",
   ],
