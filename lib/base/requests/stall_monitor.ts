@@ -13,7 +13,10 @@ const LONG_STALL_MS = 10_000;
 /** A send time may be this far ahead, because the sender's estimate of the time is inexact. */
 export const MAX_AHEAD_MS = 5_000;
 
-/** If a first attempt has a send time from `fromMs` on, no retry of it was received before `toMs`. */
+/**
+ * The last long stall. A request that was first sent within it cannot have had a retry processed here
+ * before the stall ended, so its age counts from `toMs`.
+ */
 interface LongStall {
   readonly fromMs: number;
   readonly toMs: number;

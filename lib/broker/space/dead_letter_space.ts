@@ -6,7 +6,10 @@ import type { Writer } from "../../protocol/cluster/disk_writers.ts";
 import { DEAD_GROUP_HEADER } from "../../protocol/jobs/jobs.ts";
 import type { ServedReplica } from "../../partition/replica/served_replica.ts";
 
-/** Returns undefined if the topic decides. The batch is opened only while some writers are refused. */
+/**
+ * Returns "transit" for dead letters from another server, and undefined to apply the topic's usual
+ * rule. It decodes the batch only when the disk is nearly full.
+ */
 export function writerOf(
   { space }: ServedReplica,
   batch: Uint8Array,

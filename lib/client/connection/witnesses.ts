@@ -146,8 +146,9 @@ export class Witnesses {
 
   /**
    * TCP may wait for many seconds before it resends to a server that has returned. The RPC client
-   * replaces such a connection some seconds after a call has timed out on it. The test at the report
-   * lets those seconds pass during the outage.
+   * replaces such a connection some seconds after a call has timed out on it. A request is
+   * therefore sent as soon as the server is reported silent, so that the dead connection times out
+   * during the outage instead of after it.
    */
   private async testConnection(address: string, occasion: "report" | "return"): Promise<void> {
     const { count, timeoutMs } = CONNECTION_TESTS[occasion];

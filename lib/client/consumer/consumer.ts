@@ -394,8 +394,9 @@ export class Consumer implements AsyncIterable<Message> {
     if (offset === null) return;
     warnOnce(
       `the loop of group ${group}`,
-      `A loop of group ${group} was left at offset ${offset} of ${topic}/${partition}, and stop() ` +
-        "commits that message or batch even if it has thrown. Call stop({ failed: true }) after an " +
+      `Your consumer loop of group ${group} exited while it was processing offset ${offset} of ` +
+        `${topic}/${partition}. stop() will commit that message or batch, so it would be skipped ` +
+        "if it has failed. Call stop({ failed: true }) after an " +
         "exception, and stop({ failed: false }) after a break, or use consumer.each",
     );
   }

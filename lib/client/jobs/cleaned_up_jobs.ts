@@ -2,11 +2,12 @@
 
 import { counted } from "../../base/text/units.ts";
 
-export const CLEANED_UP_REASON = "its death has sent a message with ifDead, so its resources may " +
-  "be gone. Add a new job instead, and cancel this one";
+export const CLEANED_UP_REASON = "its clean-up message (sendAtEnd with ifDead) was already " +
+  "sent, so a retry could use deleted resources. Add a new job instead, and cancel this one";
 
 export function cleanedUpWarning(count: number): string {
   if (count === 1) return `1 dead job was not retried, because ${CLEANED_UP_REASON}`;
-  return `${counted(count, "dead job")} were not retried, because their deaths have sent ` +
-    "messages with ifDead, so their resources may be gone. Add new jobs instead, and cancel these";
+  return `${counted(count, "dead job")} were not retried, because their clean-up messages ` +
+    "(sendAtEnd with ifDead) were already sent, so a retry could use deleted resources. " +
+    "Add new jobs instead, and cancel these";
 }

@@ -22,7 +22,7 @@ export function reportedWarning(
 }
 
 export function unsupportedSkipError(cause: unknown, option = OPTION): TrilogError {
-  const message = "Cannot retry jobs: leaving out the children whose parents have been told of " +
-    `their deaths needs feature level 7. Upgrade the servers, or retry without ${option}`;
+  const message = `Cannot retry jobs: ${option} needs feature level 7. Upgrade the servers, or ` +
+    "retry without that option";
   return new TrilogError("unsupported_version", message, { cause });
 }

@@ -16,8 +16,9 @@ export function beginCancellation(
 }
 
 /**
- * Cancels the marked jobs that `changes` would complete or reject, because their operators have been
- * told of a cancellation. A parent has been told nothing, and gets the real ending of its child.
+ * If `cancel` has already reported success, records the job as cancelled even though `changes` would
+ * complete or reject it. A child that its parent has cancelled keeps its real outcome, because no
+ * caller was promised otherwise.
  */
 export function cancelBeforeEndings(
   context: StepContext,

@@ -34,7 +34,9 @@ Deno.test("a stop warns exactly if it commits a message that may have thrown", (
       await program(consumer).catch(() => {});
       await consumer.stop(options);
       const successor = client.consumer(`g${at}`, ["orders"], { until: () => 3 });
-      const offsets = printed.splice(0).map((line) => Number(/left at offset (\d+)/.exec(line)[1]));
+      const offsets = printed.splice(0).map((line) =>
+        Number(/processing offset (\d+)/.exec(line)[1])
+      );
       const expected = [at, next, warned === null ? [] : [warned]];
       assertEquals([at, (await successor.next())?.offset ?? 3, offsets], expected);
       await successor.stop();
