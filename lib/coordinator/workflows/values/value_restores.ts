@@ -1,9 +1,11 @@
 /** A restore uploads each large value, and the leader then completes the reference in its record. */
 
 import { TrilogError } from "../../../base/errors.ts";
+import { sentence } from "../../../base/text/sentence.ts";
 import type { restoreValueMethod, SavedJob } from "../../../protocol/backups/value_backups.ts";
 import { MAX_REFERENCE_BYTES } from "../../../protocol/jobs/large_values.ts";
 import type { RequestOf } from "../../../protocol/method.ts";
+import { topicNoun } from "../../../protocol/nouns.ts";
 import type { GroupMachine } from "../../machine.ts";
 import { awaitsChunks, lifetimeOf, stepNamed } from "../job_record.ts";
 import type { RoundWrites } from "../round_writes.ts";
@@ -29,8 +31,8 @@ export class ValueRestores {
     const { sharePartition, offset } = record;
     const isClosed = () => machine.outbox.withheld.topics.has(job.topic);
     if (!isClosed()) {
-      const reason = `topic ${job.topic} does not belong to an unfinished restore`;
-      throw new TrilogError("invalid_argument", `Cannot restore a large value: ${reason}`);
+      const reason = sentence`${topicNoun(job.topic)} does not belong to an unfinished restore`;
+      throw new TrilogError("invalid_argument", sentence`Cannot restore a large value: ${reason}`);
     }
     const uploader = { key: `${sharePartition}/${offset}/restore`, isActive: isClosed };
     const next = await uploads.receive(uploader, value, from, piece);

@@ -79,7 +79,8 @@ function olderWorkers({ group, terms, postponedJobs }: Report): Statement | null
     code: "jobs_need_newer_worker",
     text: `${terms.leading} has ${counted(postponedJobs, "job")} with a failed step or large ` +
       "values, which its workers are too old to run",
-    fact: "delivers such jobs only to workers that declare support for them",
+    fact:
+      "delivers such jobs only to workers that declare support for stored failures and large values",
     advice:
       "Nothing is lost. Start a worker with the library of version 0.10.0 or later, or an HTTP " +
       "worker that sends Trilog-Knows-Failures and Trilog-Knows-Large-Values. To see the jobs",
