@@ -258,11 +258,10 @@ async function measureLatency(client: Client, count: number) {
 }
 
 async function measureWorkflowLatency(client: Client, count: number, earlyDelivery: boolean) {
-  const name = earlyDelivery ? "early" : "single";
-  const queue = client.workflow<string>(name, {
-    version: 1,
-    ...earlyDelivery && { earlyDelivery },
-  });
+  // Early delivery has no effect in a workflow.
+  const queue = earlyDelivery
+    ? client.queue<string>("early", { earlyDelivery })
+    : client.workflow<string>("single", { version: 1 });
   const [sentMs, waitsMs]: number[][] = [[], []];
   const handler = ({ data }: { data: string }) => void waitsMs.push(nowMs() - sentMs[Number(data)]);
   const options = { concurrency: PREFETCH, prefetch: PREFETCH };

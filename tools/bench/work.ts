@@ -57,7 +57,7 @@ const SCATTERED_JOBS = Number(flags.scattered ?? WAITING_JOBS);
  */
 const SETTLE_MS = scaled(20_000);
 
-const EARLY_TITLE = "trilog, with early delivery";
+const EARLY_TITLE = "trilog, a plain queue with early delivery";
 const TITLES = {
   perSecond: "jobs finished per second",
   groupPerSecond: "the same with `client.work`",
