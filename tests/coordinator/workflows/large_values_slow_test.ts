@@ -122,7 +122,7 @@ Deno.test("below the feature level, the earlier limits hold", () =>
       await failure(
         (await orders.add([300_000])).result(),
         "job_failed",
-        "262144 bytes. From feature level 9 on",
+        "262144 bytes. Store it elsewhere, and keep a reference to it. From feature level 9 on",
       );
       await failure((await orders.add(PAGES)).result(), "job_failed", "at most 524,288 bytes");
     },
