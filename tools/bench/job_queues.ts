@@ -259,9 +259,9 @@ async function measureLatency(client: Client, count: number) {
 
 async function measureWorkflowLatency(client: Client, count: number, earlyDelivery: boolean) {
   // Early delivery has no effect in a workflow.
-  const queue = earlyDelivery
-    ? client.queue<string>("early", { earlyDelivery })
-    : client.workflow<string>("single", { version: 1 });
+  const isPlain = earlyDelivery;
+  const openWithDefaults = () => client.workflow<string>("single", { version: 1 });
+  const queue = isPlain ? client.queue<string>("early", { earlyDelivery }) : openWithDefaults();
   const [sentMs, waitsMs]: number[][] = [[], []];
   const handler = ({ data }: { data: string }) => void waitsMs.push(nowMs() - sentMs[Number(data)]);
   const options = { concurrency: PREFETCH, prefetch: PREFETCH };
