@@ -31,7 +31,10 @@ processes.test("the commands show versions and obstacles, and say what they leav
 
   const refused = await cluster.run(words("job retry orders orders/0/3"));
   assertEquals(refused.code, 1);
-  assertMatch(refused.stderr, /Cannot retry job orders\/0\/3: its death has sent a message/);
+  assertMatch(
+    refused.stderr,
+    /Cannot retry job orders\/0\/3: its clean-up message .* was already sent/,
+  );
   const { jobs, cleanedUp, warnings } = await json("job retry orders --state dead");
   assertEquals([jobs, cleanedUp, warnings.length], [0, 1, 1]);
   assertEquals((await json("group dead orders --revive")).cleanedUp, 1);
