@@ -26,7 +26,7 @@ export const MARKS = {
   child_promoted: "A child was moved ahead of the fresh jobs.",
   only_children_listed: "An ordered group at the limit of records listed only its children.",
   job_ended_before_delivery: "A due job had expired or lost its message.",
-  scanned_job_lost: "Retention deleted the message of a job that had been scanned.",
+  scanned_job_lost: "Retention or a recovery removed the message of a job that had been scanned.",
   job_table_full: "A full table stopped a scan.",
   scan_omitted_ids: "A scan had no room for the ids of its jobs.",
   scan_passed_recovery_gap: "A scan passed the gap of a recovery before the first message.",

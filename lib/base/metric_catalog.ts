@@ -554,7 +554,7 @@ const WORK_GROUP_METRICS = {
   ),
   trilog_work_finished_jobs_total: counter("Finished jobs.", "group"),
   trilog_work_lost_jobs_total: counter(
-    "Jobs that retention deleted before they were finished.",
+    "Unfinished jobs that were deleted by retention or lost in a recovery.",
     "group",
   ),
   trilog_work_workers: gauge("Workers that are in contact with the group's coordinator.", "group"),

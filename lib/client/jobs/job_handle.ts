@@ -35,7 +35,7 @@ const DEFAULT_RESULT_TIMEOUT_MS = 60_000;
 const FAILURES: { readonly [State in JobStatusState]?: string } = {
   cancelled: "it was cancelled",
   expired: "it expired before it could run",
-  lost: "retention deleted its message before it was done",
+  lost: "its message was deleted by retention, or lost in a recovery, before the job was done",
 };
 
 /** The error of `result` for a job that is dead, cancelled, expired or lost. Its code is `job_failed`. */

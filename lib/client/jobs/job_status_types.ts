@@ -3,9 +3,9 @@
 import type { JobAttempt, JobState } from "./job_types.ts";
 
 /**
- * How a job has finished. An `expired` job passed its expiry time before it could run, and retention
- * deleted the message of a `lost` job. A job has the outcome `dead` only after it has left the list
- * of dead jobs.
+ * How a job has finished. An `expired` job passed its expiry time before it could run. The
+ * message of a `lost` job was deleted by retention, or lost in a recovery. A job has the outcome
+ * `dead` only after it has left the list of dead jobs.
  */
 export type JobOutcome = "done" | "cancelled" | "expired" | "lost" | "dead";
 

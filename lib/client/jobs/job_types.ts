@@ -45,7 +45,7 @@ export interface JobCounts {
   readonly superseded?: number;
   /** The total of the jobs that expired before they could run. */
   readonly expired: number;
-  /** The number of jobs whose messages retention deleted before they were finished. */
+  /** The number of unfinished jobs whose messages were deleted by retention or lost in a recovery. */
   readonly lost: number;
 }
 

@@ -41,7 +41,7 @@ class CountsDict(TypedDict):
     superseded: int
     #: The total number of jobs that expired before they ran.
     expired: int
-    #: The total number of unfinished jobs that retention has deleted.
+    #: The total number of unfinished jobs that were deleted by retention or lost in a recovery.
     lost: int
 
 

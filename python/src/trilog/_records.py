@@ -34,7 +34,7 @@ class AnyEvent(Protocol[Sent_contra]):
 #: A queue, an event, or the name of a topic.
 Destination: TypeAlias = str | AnyQueue[Sent] | AnyEvent[Sent]
 
-#: How a job has ended. It is `lost` if retention deleted it before it was finished.
+#: How a job has ended. It is `lost` if retention or a recovery removed it before it was done.
 Ending = Literal["done", "dead", "cancelled", "expired", "lost"]
 
 

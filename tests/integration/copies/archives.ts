@@ -1,7 +1,8 @@
 /**
  * `deno task suite archives` copies a lone server under load with `tar` and `rsync`, and starts this
  * build on each copy. The server must work at once, or after the remedy that it prints. New
- * agents with large values must run, and old ones must finish or die of a lost value.
+ * agents with large values must run, and old ones must finish, die of a lost value, or be
+ * reported as lost if the copy lacks their message.
  *
  *     --count N         the number of copies, of which half come from the earlier release (10)
  *     --release WHICH   the commit or the binary of that release (0.9.0)

@@ -104,7 +104,8 @@ export class LoneServer {
       const old = await Promise.all(ids("old", this.oldAgents).map((id) => agents.outcomeOf(id)));
       await Promise.all(ids("new", WAITING_AGENTS).map((id) => agents.finish(id)));
       const count = (outcome: string) => old.filter((one) => one === outcome).length;
-      return `old agents done: ${count("done")}, dead of a lost value: ${count("dead")}`;
+      return `old agents done: ${count("done")}, dead of a lost value: ${count("dead")}, ` +
+        `lost with their message: ${count("lost")}`;
     } finally {
       await agents.stop().finally(() => client.close());
     }

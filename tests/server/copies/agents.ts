@@ -3,6 +3,7 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { sleep } from "../../../lib/base/time/clock.ts";
 import type { Client } from "../../../lib/client/client.ts";
+import { lostOffsetsMethod } from "../../../lib/protocol/mod.ts";
 
 /** The first page is moved to the disk when the second one arrives, and the third is uploaded. */
 const PAGE_BYTES = [262_000, 262_000, 270_000];
@@ -47,8 +48,11 @@ export class Agents {
     assertEquals(this.misled, [], "the agents with a wrong page");
   }
 
-  /** Ends an agent from before a loss of data. It may be unknown, or die of a lost value. */
-  async outcomeOf(id: string): Promise<"done" | "dead" | "unknown"> {
+  /**
+   * Ends an agent from before a loss of data. It may be unknown, die of a lost value, or be reported
+   * as lost because the queue's log lacks its message.
+   */
+  async outcomeOf(id: string): Promise<"done" | "dead" | "lost" | "unknown"> {
     try {
       await this.finish(id);
       return "done";
@@ -56,9 +60,18 @@ export class Agents {
       assertEquals(this.misled, [], "the agents with a wrong page");
       if (["no_such_job", "job_finished"].includes(error.code)) return "unknown";
       assertEquals(error.code, "job_failed", `${id}: ${error.message}`);
+      if (error.state === "lost") return await this.assertMissing(id).then(() => "lost");
       assertStringIncludes(error.message, "the servers have lost it");
       return "dead";
     }
+  }
+
+  private async assertMissing(id: string): Promise<void> {
+    const { address } = await this.workflow.job({ id }).status();
+    const [partition, offset] = address.split("/").slice(1).map(Number);
+    const { ranges } = await this.client
+      .partitionRequest("agents", partition, lostOffsetsMethod, {}, { deadlineMs: TIMEOUT_MS });
+    assert(ranges.some(({ from, to }) => from <= offset && offset < to), `${id} has a message`);
   }
 
   stop(): Promise<void> {

@@ -12,7 +12,7 @@ import type { LeaderLimits } from "../../../base/server_limits.ts";
 
 /**
  * The kind of job change to record for an offset without a message. It is `lose` if retention has
- * deleted the message, and `pass` in every other case.
+ * deleted the message or a recovery has lost it, and `pass` in every other case.
  */
 export type MissingMessage = "lose" | "pass";
 
@@ -78,12 +78,18 @@ export class MessageCache {
   }
 
   /** Adds the result of a read of some ranges. The offsets that it has not reached stay unknown. */
-  addRanges(ranges: readonly OffsetRange[], { records, startOffset, readTo }: FetchedRanges): void {
+  addRanges(
+    ranges: readonly OffsetRange[],
+    { records, startOffset, readTo }: FetchedRanges,
+    lostRanges: readonly OffsetRange[] = [],
+  ): void {
     this.add(records);
     for (const { from, to } of ranges) {
       for (let offset = from; offset < Math.min(to, readTo); offset += 1) {
         if (this.has(offset)) continue;
-        this.messages.set(offset, offset < startOffset ? "lose" : "pass");
+        const isLost = offset < startOffset ||
+          lostRanges.some((lost) => lost.from <= offset && offset < lost.to);
+        this.messages.set(offset, isLost ? "lose" : "pass");
         this.addedBytes += RECORD_OVERHEAD_BYTES;
         this.endOffset = Math.max(this.endOffset, offset + 1);
       }

@@ -216,20 +216,19 @@ export class PartitionScan {
    */
   recordLosses(round: Round): void {
     const { table } = this.options.sharePartition;
-    if (this.startOffset > table.first && !this.end("lose", 0, this.startOffset, round)) return;
+    if (this.startOffset > table.first && !this.lose(0, this.startOffset, round)) return;
     for (const { from, to } of this.lostRanges) {
-      // A worker that comes first passes these jobs too, because it finds no message.
-      if (!this.end("pass", Math.max(from, this.startOffset), to, round)) return;
+      if (!this.lose(Math.max(from, this.startOffset), to, round)) return;
     }
   }
 
-  /** Ends the undelivered jobs in a range. Returns false if the round has no room for more. */
-  private end(kind: "lose" | "pass", from: number, to: number, round: Round): boolean {
+  /** Ends the undelivered jobs in a range as lost. Returns false if the round is full. */
+  private lose(from: number, to: number, round: Round): boolean {
     const { group, number, table } = this.options.sharePartition;
     let room = this.options.resultTable().of(group) ? MAX_LOSSES_WITH_RESULTS : Infinity;
     let lost = from < to ? table.find(UNDELIVERED, from, to) : null;
     for (; lost !== null; lost = table.find(UNDELIVERED, lost.to, to)) {
-      round.changes.add(number, kind, lost.from, Math.min(lost.to, lost.from + room));
+      round.changes.add(number, "lose", lost.from, Math.min(lost.to, lost.from + room));
       round.marks?.reach("scanned_job_lost");
       room -= lost.to - lost.from;
       if (room <= 0 || isFull(round)) return false;

@@ -177,8 +177,13 @@ export class ReadAhead {
     const ranges = rangesOf(offsets);
     this.reading.add(window);
     let reserved: Release | null = null;
-    const fetch = (): Promise<FetchedRanges> =>
-      messages.readRanges(sharePartition, ranges, maxBytes);
+    let lostRanges: readonly OffsetRange[] = [];
+    const fetch = async (): Promise<FetchedRanges> => {
+      const fetched = await messages.readRanges(sharePartition, ranges, maxBytes);
+      // A job whose message a recovery has lost must be reported, unlike one that was compacted.
+      if (hasGaps(offsets, fetched)) lostRanges = await messages.lostRanges(sharePartition);
+      return fetched;
+    };
     const fetching = this.large.expectedBytes === 0
       ? fetch()
       : this.large.reserve().then((release) => {
@@ -187,7 +192,9 @@ export class ReadAhead {
       });
     fetching.then((fetched) => {
       this.reading.delete(window);
-      if (this.large.keep(window, fetched.records, reserved)) cache.addRanges(ranges, fetched);
+      if (this.large.keep(window, fetched.records, reserved)) {
+        cache.addRanges(ranges, fetched, lostRanges);
+      }
       if (order !== null) order.hasUncheckedKeys = true;
       onRead();
     }, (thrown) => {
@@ -198,6 +205,12 @@ export class ReadAhead {
       onFailed(thrown);
     });
   }
+}
+
+/** Returns whether a read has found no message at one of the offsets that retention still keeps. */
+function hasGaps(offsets: number[], { records, startOffset, readTo }: FetchedRanges): boolean {
+  const found = new Set(records.map(({ offset }) => offset));
+  return offsets.some((offset) => offset >= startOffset && offset < readTo && !found.has(offset));
 }
 
 /** Sorts some offsets, and merges them into ranges. */

@@ -62,7 +62,10 @@ export const jobCounts = record("JobCounts", {
   cancelled: required(whole, "The total number of cancelled jobs."),
   superseded: required(whole, "The number of the cancelled jobs that newer ones have replaced."),
   expired: required(whole, "The total number of jobs that expired before they ran."),
-  lost: required(whole, "The total number of unfinished jobs that retention has deleted."),
+  lost: required(
+    whole,
+    "The total number of unfinished jobs that were deleted by retention or lost in a recovery.",
+  ),
 });
 
 const rate = object("Rate", {
