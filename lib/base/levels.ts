@@ -265,7 +265,7 @@ export const DISK_MARGIN_LEVEL = EIGHTH_LEVEL;
 /** Workflows have versions, restarts, messages at the end, signal ids and larger values. */
 export const WORKFLOW_VERSIONS_LEVEL = EIGHTH_LEVEL;
 
-/** The ninth level is not released yet. */
+/** The ninth level is released. */
 export const NINTH_LEVEL = 9;
 
 /** A snapshot of a library's machine keeps values that JSON would change, such as `undefined`. */
