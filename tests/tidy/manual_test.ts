@@ -88,7 +88,7 @@ Deno.test("shown output matches other durations and times, but no other counts",
 });
 
 Deno.test("every link in a Markdown file leads to a file and a heading that exist", () => {
-  const others = ["lib", "tests"].flatMap((folder) => [
+  const others = ["lib", "tests", "tools"].flatMap((folder) => [
     ...walkSync(join(ROOT, folder), { exts: [".md"], skip: [/node_modules|vendor/] }),
   ]).map(({ path }) => repositoryPath(path));
   const broken = [...allPages(), "DESIGN.md", ...others].flatMap((page) =>

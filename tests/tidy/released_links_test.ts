@@ -1,29 +1,44 @@
-/** This test checks that the pages and sections that the last release names are still there. */
+/** These tests check that the links of earlier releases still lead to the manual. */
 
 import { assertEquals, assertGreater } from "@std/assert";
-import { isBroken, type Link, linksOf } from "../integration/docs/links.ts";
+import { isBroken, type Link } from "../integration/docs/links.ts";
 import { ROOT } from "../../tools/harness/manual_page.ts";
 import { outputOf } from "../../tools/harness/programs.ts";
+import { movedPages } from "../../tools/site/redirects.ts";
 import { hasSources, RELEASES } from "../releases/builds.ts";
 
-const release = RELEASES.at(-1)!;
+const ignore = !RELEASES.every(hasSources);
+const git = (...words: string[]) => outputOf(["git", ...words], { cwd: ROOT });
 
-/** Returns the lines of the release's files that match a pattern, each with its file's path. */
-async function grep(pattern: string, ...paths: string[]): Promise<string[][]> {
-  const words = ["git", "grep", "--null", "-E", pattern, release, "--", ...paths];
-  return (await outputOf(words, { cwd: ROOT })).trimEnd().split("\n")
-    .map((line) => line.slice(`${release}:`.length).split("\0"));
+function linkOf(text: string): Link {
+  const [path, anchor] = text.split("#");
+  return { path, anchor };
 }
 
-Deno.test("the links of the last release's documents and messages still lead to the manual", {
-  ignore: !hasSources(release),
-}, async () => {
-  const written = (await grep("]\\(", "*.md")).flatMap(([page, line]) => linksOf(page, line));
-  const printed = (await grep("docs/", "lib", "cmd", "python/src", "deploy"))
-    .flatMap(([, line]) => [...line.matchAll(/(docs\/[\w/-]+\.md)(?:#([\w-]+))?/g)])
-    .map(([, path, anchor]): Link => ({ path, anchor }));
-  const links = [...written, ...printed].filter(({ path }) => /^docs\/.*\.md$/.test(path));
-  assertGreater(links.length, 1_000);
-  const broken = links.filter(isBroken).map(({ path, anchor = "" }) => `${path}#${anchor}`);
-  assertEquals([...new Set(broken)], [], 'Keep the anchor, with <a id="ANCHOR"></a> before a link');
+Deno.test("every link that a released program prints still exists", { ignore }, async () => {
+  const pattern = "docs/[A-Za-z0-9/_-]+\\.md(#[a-z0-9-]+)?";
+  const programs = ["lib", "cmd", "python/src", "deploy", ":!*.md"];
+  const found = await git("grep", "-ohE", pattern, ...RELEASES, "--", ...programs);
+  const links = [...new Set(found.trimEnd().split("\n"))];
+  assertGreater(links.length, 20);
+  assertEquals(links.filter((link) => isBroken(linkOf(link))), [], "Leave a stub for each");
+});
+
+Deno.test(
+  "the site redirects every other page of a release that has moved",
+  { ignore },
+  async () => {
+    const files = await Promise.all(
+      RELEASES.map((release) => git("ls-tree", "-r", "--name-only", release, "docs")),
+    );
+    const pages = new Set(files.join("").split("\n").filter((path) => path.endsWith(".md")));
+    const moved = movedPages();
+    const missing = [...pages].filter((path) => isBroken({ path }) && !moved.has(path));
+    assertEquals(missing, [], "Add each to site/moved_pages.json");
+  },
+);
+
+Deno.test("every redirect leads from a page that is gone to a place that exists", () => {
+  const isWrong = ([path, target]) => !isBroken({ path }) || isBroken(linkOf(target));
+  assertEquals([...movedPages()].filter(isWrong), []);
 });

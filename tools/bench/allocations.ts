@@ -181,7 +181,7 @@ if (import.meta.main) {
       const samples = (await Promise.all(stops.map((stop) => stop()))).flat();
       profiles[title] = samples.map(([stack, bytes]) => [stack, bytes / jobs]);
       console.log(
-        `\nmedian add: ${addMs} ms; processor time with the profiler: ${micros} µs a job`,
+        `\nmedian add: ${addMs} ms; CPU time with the profiler: ${micros} µs a job`,
       );
       printLargest(title, profiles[title], Number(rows));
     }

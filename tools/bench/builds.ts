@@ -13,7 +13,7 @@
  *     --kills N         the number of failovers of each build, after a single start (default 100)
  *     --scale X         multiply the sizes of the loads with jobs by X, to try the benchmark itself
  *
- * docs/figures.md describes results, steps, children, everyday and steady. The other loads are:
+ * tools/bench/README.md describes results, steps, children, everyday and steady. The other loads are:
  *
  * - `jobs` is a backlog without results, and `python-worker` gives one to a Python worker.
  * - `ids` and `ids-one-server` let 1,000 concurrent callers add 10,000 jobs without ids, and then as
@@ -114,11 +114,11 @@ const LOADS: Record<string, Load> = {
   "ids-one-server": addsOn(1, "one server"),
   "workflow-ids": addsOn(3, "a workflow", openWorkflow),
   http: {
-    rows: ["HTTP adds a second", "us of the servers' processor time for each"],
+    rows: ["HTTP adds a second", "us of the servers' CPU time for each"],
     start: (harness, library) => httpAdds(harness, library, scaled(3_000)),
   },
   trickle: {
-    rows: ["50 jobs a second: ms of the servers' processor time", "median ms until the handler"],
+    rows: ["50 jobs a second: ms of the servers' CPU time", "median ms until the handler"],
     warmUps: 1,
     start: (harness, library) => steadyJobs(harness, library, scaled(1_000), scaled(100)),
   },
@@ -126,7 +126,7 @@ const LOADS: Record<string, Load> = {
     rows: [
       "one server: sequential adds a second",
       "sequential adds with their results a second",
-      "200 jobs a second: ms of the server's processor time",
+      "200 jobs a second: ms of the server's CPU time",
       "median ms until the handler",
     ],
     warmUps: 1,
@@ -135,7 +135,7 @@ const LOADS: Record<string, Load> = {
   bulk: {
     rows: [
       "messages a second from one producer",
-      "us of the servers' processor time for each",
+      "us of the servers' CPU time for each",
       "us of the client's time for each",
     ],
     start: (harness, library) => bulkMessages(harness, library, scaled(100_000)),
@@ -145,7 +145,7 @@ const LOADS: Record<string, Load> = {
     start: (harness, library) => sqsMessages(harness, library, scaled(1_000)),
   },
   delays: {
-    rows: ["ms by which a delayed job is late: median", "99 % of them"],
+    rows: ["ms by which a delayed job is late: median", "p99"],
     warmUps: 1,
     start: (harness, library) => delayedJobs(harness, library, DELAYED_JOBS),
   },
@@ -173,7 +173,7 @@ const LOADS: Record<string, Load> = {
     start: (harness, _, build) => pythonWorker(harness, build, scaled(10_000)),
   },
   steady: {
-    rows: ["1,000 messages a second: us of processor time", "median delay, us"],
+    rows: ["1,000 messages a second: us of CPU time", "median delay, us"],
     warmUps: 8,
     async start(harness) {
       const nodes = await trilog(harness.binary).start(harness);

@@ -1,7 +1,7 @@
 /**
  * This benchmark (`deno task bench busy-machine`) sends messages to 500 partitions on three servers,
  * first beside busy loops and then alone, and counts the changes of leaders. It writes a table in
- * docs/figures/overload.md.
+ * tools/bench/README.md.
  *
  *     --loops N    the number of busy loops for each core (default 6); another writes no file
  */

@@ -134,7 +134,7 @@ function columnOf(rounds: readonly Figures[]): Record<string, string> {
     "messages removed": formatInteger(middle(({ dropped }) => dropped)),
     "messages/s": formatInteger(perSecond),
     "MB/s of keys and values": formatInteger(perSecond * (KEY_BYTES + VALUE.length) / 1e6),
-    "a producer before: median / 99 % / slowest ms": latencies("before"),
+    "a producer before: median / p99 / slowest ms": latencies("before"),
     "the producer meanwhile": latencies("during"),
     "rounds": String(rounds.length),
   };

@@ -1,5 +1,5 @@
 /**
- * This benchmark (`deno task bench costs`) measures the processor time of three servers for bulk
+ * This benchmark (`deno task bench costs`) measures the CPU time of three servers for bulk
  * messages, and for schedules that tick together. It prints medians and writes no file.
  *
  *     --only PART,...      bulk (which needs kcat) or schedules (default: both)
@@ -36,7 +36,7 @@ const LEAD_MS = 200;
 /** The time in which the outcomes of the last jobs are stored. */
 const OUTCOMES_MS = 100;
 
-/** Processor time in microseconds. */
+/** CPU time in microseconds. */
 interface Cost {
   readonly total: number;
   readonly system: number;

@@ -1,5 +1,5 @@
 /**
- * This module notices when other programs or the hypervisor take processor time from a benchmark.
+ * This module notices when other programs or the hypervisor take CPU time from a benchmark.
  * Time in the kernel does not count, because its threads also write the benchmark's files.
  */
 

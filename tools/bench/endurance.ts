@@ -171,7 +171,7 @@ async function idlePartitions(harness: Harness): Promise<string[][]> {
   const share = await percentOfCore(pids, IDLE_MS) / pids.length;
   const memory = Math.max(...pids.map((pid) => memoryMiB(pid)));
   const what = `a broker with ${formatInteger(IDLE_PARTITIONS)} idle partitions`;
-  rows.push([`${what}: processor time`, `${share.toFixed(1)} % of a core`]);
+  rows.push([`${what}: CPU time`, `${share.toFixed(1)} % of a core`]);
   rows.push([`${what}: memory`, `${memory} MiB`]);
   return rows;
 }

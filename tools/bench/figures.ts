@@ -1,11 +1,10 @@
-/** This module runs measurements in rounds and writes the results into the manual. */
+/** Benchmarks share these functions, which run rounds and write their results into README.md. */
 
 import { join } from "@std/path";
 import type { Harness } from "../harness/harness.ts";
 import { markdownTable, writeReadmeTable } from "../harness/readme_table.ts";
 
-const PAGES = ["figures.md", "figures/capacity.md", "figures/overload.md"]
-  .map((page) => join(import.meta.dirname!, "../../docs", page));
+export const RESULTS_PAGE = join(import.meta.dirname!, "README.md");
 /** The time limit for one measurement, which allows for a busy machine. */
 const TIMEOUT_MS = 600_000;
 
@@ -78,7 +77,5 @@ export function formatInteger(value: number): string {
 export async function report(mark: string | null, ...cells: Parameters<typeof markdownTable>) {
   const table = markdownTable(...cells);
   console.log(table);
-  if (mark === null) return;
-  const page = PAGES.find((path) => Deno.readTextFileSync(path).includes(`<!-- ${mark}: begin`));
-  await writeReadmeTable(mark, table, page ?? PAGES[0]);
+  if (mark !== null) await writeReadmeTable(mark, table, RESULTS_PAGE);
 }

@@ -86,7 +86,7 @@ export async function measureFullResults(harness: Harness): Promise<(string | nu
     ["jobs completed", formatInteger((batch + 1) * BATCH_JOBS)],
     ["checkpoints of the full table on each server", written()],
     ["elections in all partitions", after.queue - before.queue],
-    ["a lookup by address: median / 99 % ms", spread(byAddress, 0.99)],
+    ["a lookup by address: median / p99 ms", spread(byAddress, 0.99)],
     ["a lookup by id", spread(byId, 0.99)],
     ["a lookup by id while the jobs use all processors", spread(loaded, 0.99)],
     ["memory of a server", `${formatInteger(memory)} MiB`],

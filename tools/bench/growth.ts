@@ -13,7 +13,7 @@ const TITLES = [
   "load",
   "messages/s",
   "median ms",
-  "99 % ms",
+  "p99 ms",
   "client us",
   "busiest broker us",
   "other brokers us",

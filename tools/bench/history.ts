@@ -37,7 +37,7 @@ type TextQueue = Queue<string, string>;
 
 interface Round {
   readonly perSecond: number;
-  /** The processor time for each job, in microseconds. It is null where it is not measured. */
+  /** The CPU time for each job, in microseconds. It is null where it is not measured. */
   readonly serverMicros: number | null;
   readonly workerMicros: number | null;
 }
@@ -127,7 +127,7 @@ async function measureSpeed(harness: Harness): Promise<void> {
     "share",
     "servers, µs/job",
     "workers, µs/job",
-    "share by processor time",
+    "share by CPU time",
   ];
   await report(null, ["", ...titles], rows);
 }

@@ -112,7 +112,7 @@ async function measure(clusters: readonly IdleCluster[], options: IdleQueueOptio
     const ratio = mean(many) / mean(few);
     console.log(
       `Target: ${clusters[1].queueCount} idle queues ${name} take at most ${MAX_RATIO} times the ` +
-        `processor time of ${clusters[0].queueCount}. They take ${ratio.toFixed(2)} times: ` +
+        `CPU time of ${clusters[0].queueCount}. They take ${ratio.toFixed(2)} times: ` +
         `${ratio <= MAX_RATIO ? "met" : "not met"}.`,
     );
   }

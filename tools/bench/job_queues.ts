@@ -257,11 +257,11 @@ async function measureLatency(client: Client, count: number) {
   return { acknowledged, committed };
 }
 
-async function measureWorkflowLatency(client: Client, count: number, earlyDelivery: boolean) {
-  // Early delivery has no effect in a workflow.
-  const isPlain = earlyDelivery;
-  const openWithDefaults = () => client.workflow<string>("single", { version: 1 });
-  const queue = isPlain ? client.queue<string>("early", { earlyDelivery }) : openWithDefaults();
+/** The plain queue has early delivery, which has no effect in a workflow. */
+async function measureWorkflowLatency(client: Client, count: number, isPlain: boolean) {
+  const openWorkflowWithDefaults = () => client.workflow<string>("single", { version: 1 });
+  const early = { earlyDelivery: true };
+  const queue = isPlain ? client.queue<string>("early", early) : openWorkflowWithDefaults();
   const [sentMs, waitsMs]: number[][] = [[], []];
   const handler = ({ data }: { data: string }) => void waitsMs.push(nowMs() - sentMs[Number(data)]);
   const options = { concurrency: PREFETCH, prefetch: PREFETCH };

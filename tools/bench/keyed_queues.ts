@@ -16,7 +16,7 @@ export interface Backlog {
 
 export interface Cost {
   readonly perSecond: number;
-  /** The processor time of all servers, and the bytes that they have read, for each job. */
+  /** The CPU time of all servers, and the bytes that they have read, for each job. */
   readonly micros: number;
   readonly bytesRead: number;
 }

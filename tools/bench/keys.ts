@@ -108,7 +108,7 @@ async function measureScaling(queues: KeyedQueues): Promise<Row[]> {
   const moreKeys = await queues.run({ ...TOGETHER, keys: 10 * KEYS });
   const rowOf = (what: string, cost: Cost): Row => {
     const ratio = cost.micros / base.micros;
-    const target = `${ratio.toFixed(2)} times the processor time, at most about 2`;
+    const target = `${ratio.toFixed(2)} times the CPU time, at most about 2`;
     return [what, describe([cost]), verdict(target, ratio <= 2)];
   };
   return [

@@ -38,7 +38,7 @@ const LIMIT = enforcedLimit(2 ** 30);
 
 const TITLES = {
   creationMs: "a new queue and its first job, median ms",
-  creationProcessorMs: "the server's processor time for that, mean ms",
+  creationProcessorMs: "the server's CPU time for that, mean ms",
   scrapeMs: "the slowest of three scrapes, ms",
   scrapedQueues: "the fewest queues in one of them",
   backupMs: "a backup with data, ms",

@@ -17,7 +17,7 @@ import { comparedCells, measureInterleaved, median, refuse, report } from "./fig
 
 const TITLES = [
   "longest wait of a job, ms",
-  "its median wait, ms",
+  "its median latency, ms",
   "bulk messages a second",
   "bytes that a replay reads ÷ those stored",
 ];

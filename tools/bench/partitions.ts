@@ -115,7 +115,7 @@ async function measure(
   };
   const noteSpent = (beforeMicros: number) => {
     const seconds = (spentMicros(pidsOf(cluster.servers)) - beforeMicros) / 1e6;
-    record("processor time of all servers", `${seconds.toFixed(0)} s`);
+    record("CPU time of all servers", `${seconds.toFixed(0)} s`);
   };
   let startMs = nowMs();
   await create(partitions, "first");

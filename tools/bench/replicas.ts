@@ -1,6 +1,6 @@
 /**
  * This benchmark (`deno task bench replicas`) runs the same loads alternately on three servers with
- * three replicas and on five servers with five. It writes a table in docs/figures.md.
+ * three replicas and on five servers with five. It writes a table in tools/bench/README.md.
  *
  *     --rounds N    the number of measurements, of which the median is used (default 5)
  *     --scale X     multiply the sizes of the loads by X and write no file, to try the benchmark
@@ -101,12 +101,12 @@ const LOADS = [
   {
     measure: "manyJobs",
     warmUps: WARM_UPS,
-    rows: ["jobs a second", "the servers' processor time for each, µs"],
+    rows: ["jobs a second", "the servers' CPU time for each, µs"],
   },
   {
     measure: "singleJobs",
     warmUps: 1,
-    rows: ["one job at a time: ms until its result", "the servers' processor time for each, ms"],
+    rows: ["one job at a time: ms until its result", "the servers' CPU time for each, ms"],
   },
   { measure: "failover", warmUps: 0, rows: ["a leader is killed: ms until a job has its result"] },
 ] as const;

@@ -17,7 +17,7 @@ const ROWS: readonly (readonly [name: string, words: string, field: string])[] =
   ["produce, 100 B, 1,000 in flight, 8 partitions", "produce --partitions 8", RATE],
   ["produce, 1 KiB, 1,000 in flight, 1 partition", "produce --size 1KiB --messages 200000", RATE],
   ["one at a time, 100 B, median", "latency", "p50Ms"],
-  ["one at a time, 100 B, 99 %", "latency", "p99Ms"],
+  ["one at a time, 100 B, p99", "latency", "p99Ms"],
   ["consume, 100 B, 1 partition", "consume", RATE],
 ];
 

@@ -145,11 +145,11 @@ async function measure(harness: Harness, count: number): Promise<(string | numbe
     const [startMs, startMicros] = [nowMs(), spentMicros(pids)];
     assertEquals(await countAll(client, filter), 1);
     const seconds = [(nowMs() - startMs) / 1e3, (spentMicros(pids) - startMicros) / 1e6];
-    const name = `${formatInteger(count)} jobs by ${title}: s / s of processor time`;
+    const name = `${formatInteger(count)} jobs by ${title}: s / s of CPU time`;
     rows.push([name, seconds.map((one) => one.toFixed(1)).join(" / ")]);
   }
   for (const searches of [0, 1, CROWD]) {
-    const name = `a job's result during ${searches} searches: median / 99 % ms`;
+    const name = `a job's result during ${searches} searches: median / p99 ms`;
     rows.push([
       name.replace("1 searches", "1 search"),
       spread(await jobTimes(client, queue, searches), 0.99),

@@ -70,7 +70,7 @@ async function measure(harness: Harness, rounds: number): Promise<(string | numb
   return [
     ["ready after the start", `${(ready / 1_000).toFixed(2)} s`, "", ""],
     ["memory at rest, MiB", ...memory],
-    ["processor time at rest, % of a core", ...idle.map((value) => value.toFixed(1))],
+    ["CPU time at rest, % of a core", ...idle.map((value) => value.toFixed(1))],
     ["produce, 1 partition: messages/s", ...await rates()],
     ["produce, 8 partitions: messages/s", ...await rates("--partitions", "8")],
     ["one at a time: median ms", ...await bench("p50Ms", "latency")],

@@ -70,8 +70,8 @@ async function throughputRows(harness: Harness, trilog: SqsServers): Promise<str
   };
   return [
     row("messages sent, received and deleted a second", "perSecond"),
-    row("processor time of all servers, us a message", "serverMicros"),
-    row("processor time of the client, us a message", "clientMicros"),
+    row("CPU time of all servers, us a message", "serverMicros"),
+    row("CPU time of the client, us a message", "clientMicros"),
   ];
 }
 

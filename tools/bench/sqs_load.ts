@@ -1,6 +1,6 @@
 /**
  * This module generates the loads of `deno task bench sqs`. It sends unsigned requests of the JSON
- * dialect with `fetch`, because an SDK would use more processor time than the servers.
+ * dialect with `fetch`, because an SDK would use more CPU time than the servers.
  */
 
 import { assertEquals } from "@std/assert";
@@ -15,7 +15,7 @@ export interface SqsServers {
 
 export interface Throughput {
   readonly perSecond: number;
-  /** The processor time for one message, of all servers together and of the client. */
+  /** The CPU time for one message, of all servers together and of the client. */
   readonly serverMicros: number;
   readonly clientMicros: number;
 }

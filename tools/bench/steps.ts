@@ -29,7 +29,7 @@ const [rounds, scale] = [Number(flags.rounds), Number(flags.scale)];
 const STEPS_MS = Math.ceil(1_500 * scale);
 
 interface Comparison {
-  /** The name of the table in docs/figures.md. */
+  /** The name of the table in tools/bench/README.md. */
   readonly mark: string;
   /** Every system runs at each of these, and is judged by its best. */
   readonly concurrencies: readonly number[];
@@ -136,7 +136,7 @@ const PARTS: Record<string, () => Promise<void>> = {
 const TARGETS: Record<string, string> = {
   steps: "The target is three times DBOS's rate.",
   children: "The target is to be no slower than BullMQ.",
-  sleeping: "The targets are under 200 MiB more on a server, no measurable processor time, " +
+  sleeping: "The targets are under 200 MiB more on a server, no measurable CPU time, " +
     "and a failover in under two seconds.",
 };
 

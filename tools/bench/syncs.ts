@@ -1,7 +1,7 @@
 /**
  * This benchmark (`deno task bench syncs FOLDER`) counts the syncs of three servers that share a disk
  * like a Mac's (device_syncs.c), beside those of the build in another checkout. It needs Linux and a C
- * compiler, writes a table in docs/figures/capacity.md and takes five minutes.
+ * compiler, writes a table in tools/bench/README.md and takes five minutes.
  *
  *     --rounds N    the number of fresh clusters of each build, of which the median is used (default 3)
  */

@@ -1,6 +1,6 @@
 /**
  * This benchmark (`deno task bench tls`) runs the same loads alternately on three servers with TLS
- * and on three without. It writes a table in docs/figures/capacity.md and takes two minutes.
+ * and on three without. It writes a table in tools/bench/README.md and takes two minutes.
  */
 
 import { join } from "@std/path";

@@ -61,7 +61,7 @@ const EARLY_TITLE = "trilog, a plain queue with early delivery";
 const TITLES = {
   perSecond: "jobs finished per second",
   groupPerSecond: "the same with `client.work`",
-  waitMs: "one job, until its worker has it: median / 99 % ms",
+  waitMs: "one job, until its worker has it: median / p99 ms",
   acknowledged: "the same with `client.work`, as are all rows below",
   committed: "until its outcome is confirmed",
   before: "memory of all servers after that, MiB",

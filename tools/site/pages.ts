@@ -8,6 +8,7 @@ import { join } from "@std/path";
 import { allPages, readPage, ROOT } from "../harness/manual_page.ts";
 import { isImage, locationOf } from "./locations.ts";
 import { siteMarkdown } from "./markdown.ts";
+import { movedPages, redirectPage } from "./redirects.ts";
 import { folderPage, sourcePage } from "./source_pages.ts";
 
 export interface Contents {
@@ -39,6 +40,9 @@ export function siteContents(): Contents {
     else if (Deno.statSync(file).isDirectory) {
       files.set(location, folderPage(path, resolve));
     } else files.set(location, sourcePage(path));
+  }
+  for (const [former, target] of movedPages()) {
+    files.set(locationOf(former), redirectPage(former, target));
   }
   return { pages, files };
 }

@@ -35,13 +35,13 @@ export const BENCHMARKS: Scripts = {
     needsBinary: true,
     description:
       "judge restarts after 500,000 workflows (--workflows N) beside the earlier build in " +
-      "FOLDER; writes a table of docs/figures/capacity.md",
+      "FOLDER; writes a table of tools/bench/README.md",
   },
   "backup": {
     script: "tools/bench/backup/run.ts",
     needsBinary: true,
     description: "measure the CPU time and temporary disk of backups and restores, beside the " +
-      "build in FOLDER, NATS and Redis (three minutes); writes a table of the figures",
+      "build in FOLDER, NATS and Redis (three minutes); writes a table of tools/bench/README.md",
   },
   "backlog": {
     script: "tools/bench/backlog.ts",
@@ -58,19 +58,19 @@ export const BENCHMARKS: Scripts = {
     script: "tools/bench/silence/run.ts",
     needsBinary: true,
     description: "measure how long clients wait when a server goes silent, beside NATS and etcd " +
-      "(--beside FOLDER, --only PART,...; five minutes); writes tables of docs/figures.md",
+      "(--beside FOLDER, --only PART,...; five minutes); writes tables of tools/bench/README.md",
   },
   "sites": {
     script: "tools/bench/sites/run.ts",
     needsBinary: true,
     description: "run three servers at a distance, lose each site, and take backups (--only " +
-      "PART,...); writes tables of docs/figures/capacity.md",
+      "PART,...); writes tables of tools/bench/README.md",
   },
   "distance": {
     script: "tools/bench/distance/run.ts",
     needsBinary: true,
     description: "measure the bytes and round trips of both libraries on slow links, beside the " +
-      "earlier build in FOLDER (two minutes); writes a table of docs/figures/capacity.md",
+      "earlier build in FOLDER (two minutes); writes a table of tools/bench/README.md",
   },
   "servers": {
     script: "tools/bench/servers.ts",
@@ -81,9 +81,8 @@ export const BENCHMARKS: Scripts = {
   "replicas": {
     script: "tools/bench/replicas.ts",
     needsBinary: true,
-    description:
-      "compare the rate, delay, processor time and failover of jobs with five replicas " +
-      "and with three; writes a table of docs/figures.md",
+    description: "compare the rate, delay, CPU time and failover of jobs with five replicas " +
+      "and with three; writes a table of tools/bench/README.md",
   },
   "neighbours": {
     script: "tools/bench/neighbours.ts",
@@ -99,19 +98,19 @@ export const BENCHMARKS: Scripts = {
     script: "tools/bench/tls.ts",
     needsBinary: true,
     description: "compare three servers with TLS to three without; writes a table of " +
-      "docs/figures/capacity.md",
+      "tools/bench/README.md",
   },
   "work": {
     script: "tools/bench/work.ts",
     needsBinary: true,
     description: "measure a work group's throughput and latency, and a backlog of a million " +
-      "jobs; writes tables of docs/figures.md",
+      "jobs; writes tables of tools/bench/README.md",
   },
   "steps": {
     script: "tools/bench/steps.ts",
     needsBinary: true,
     description: "measure steps beside DBOS, children beside BullMQ's flows, and 100,000 " +
-      "sleeping jobs (--only steps,children,sleeping); writes tables of docs/figures.md",
+      "sleeping jobs (--only steps,children,sleeping); writes tables of tools/bench/README.md",
   },
   "search": {
     script: "tools/bench/search.ts",
@@ -146,7 +145,7 @@ export const BENCHMARKS: Scripts = {
     script: "tools/bench/overload/run.ts",
     needsBinary: true,
     description: "judge throttled servers under surges, and slow disks, beside an earlier build " +
-      "([FOLDER] --only PART,...); writes docs/figures/overload.md",
+      "([FOLDER] --only PART,...); writes tools/bench/README.md",
   },
   queues: {
     script: "tools/bench/many_queues.ts",
@@ -172,7 +171,7 @@ export const BENCHMARKS: Scripts = {
     script: "tools/bench/python/run.ts",
     description: "measure a Python worker's idle cost and processes, and compare it with Celery " +
       "(--only idle,processes,celery,adds --rounds N); needs redis-server, and writes tables of " +
-      "docs/figures.md",
+      "tools/bench/README.md",
   },
   "python-soak": {
     script: "tools/bench/python/soak.ts",
@@ -193,7 +192,7 @@ export const BENCHMARKS: Scripts = {
     script: "tools/bench/busy_machine.ts",
     needsBinary: true,
     description: "count the elections of 500 partitions under load beside busy loops; writes a " +
-      "table of docs/figures/overload.md",
+      "table of tools/bench/README.md",
   },
   "runaway": {
     script: "tools/bench/runaway.ts",
@@ -221,7 +220,7 @@ export const BENCHMARKS: Scripts = {
   "costs": {
     script: "tools/bench/costs.ts",
     needsBinary: true,
-    description: "measure the servers' processor time for messages of 1 KiB from kcat, and for " +
+    description: "measure the servers' CPU time for messages of 1 KiB from kcat, and for " +
       "500 schedules that tick together (--only bulk,schedules --previous BINARY)",
   },
   "production": {
@@ -229,14 +228,14 @@ export const BENCHMARKS: Scripts = {
     needsBinary: true,
     description: "the main benchmark of jobs: three servers with TLS and delayed links, beside " +
       "BullMQ, RabbitMQ and other checkouts ([FOLDER...] --only PART,... --loads 10@80:5); " +
-      "needs root, and writes tables of docs/figures.md",
+      "needs root, and writes tables of tools/bench/README.md",
   },
   "workflows": {
     script: "tools/bench/workflows/run.ts",
     needsBinary: true,
     description:
       "judge what a workflow costs beside a plain queue, BullMQ and the build in FOLDER " +
-      "(--rounds N --seconds N); needs root, and writes a table of docs/figures.md",
+      "(--rounds N --seconds N); needs root, and writes a table of tools/bench/README.md",
   },
   "clients": {
     script: "tools/bench/production/clients.ts",
@@ -262,7 +261,7 @@ export const BENCHMARKS: Scripts = {
     description: "compare trilog with a minimal replicator, and with Kafka, NATS, RabbitMQ and " +
       "etcd if they are installed (--only " +
       "idle,floor,steady,transactions,librdkafka,java,partitions,own,store,failover " +
-      "--previous BINARY); writes tables and the chart of docs/figures.md",
+      "--previous BINARY); writes tables and the chart of tools/bench/README.md",
   },
 };
 

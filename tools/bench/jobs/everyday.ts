@@ -61,7 +61,7 @@ function paced(rate: number, queues: number, count: number): Load {
     await producer("paced", rate, queues, count);
     const delays = await worker("collect", count);
     return {
-      [`${load}: server's processor ms a job`]: spentMs() / count,
+      [`${load}: server's CPU ms a job`]: spentMs() / count,
       [`${load}: ms until the handler`]: median(delays),
     };
   };

@@ -17,13 +17,13 @@ const JOBS_PER_SECOND = 50;
 /** The fractional parts of its multiples are spread evenly, so jobs keep no step with any timer. */
 const GOLDEN_RATIO = 1.618;
 
-/** Returns a function that gives the milliseconds of processor time of all servers since this call. */
+/** Returns a function that gives the milliseconds of CPU time of all servers since this call. */
 function meterOf(pids: readonly number[]): () => number {
   const meters = pids.map(startThreadMeter);
   return () => meters.reduce((sum, spentMs) => sum + spentMs(), 0);
 }
 
-/** Sends adds one after another. `fetch` would take nearly as much processor time as the servers. */
+/** Sends adds one after another. `fetch` would take nearly as much CPU time as the servers. */
 async function postWhile(address: string, nextRequestId: () => string | null): Promise<void> {
   using connection = await Deno.connect(parseAddress(address));
   const buffer = new Uint8Array(4_096);
@@ -66,7 +66,7 @@ export async function httpAdds(
   };
 }
 
-/** The figures are the servers' processor time for a job, and the median time until its handler. */
+/** The figures are the servers' CPU time for a job, and the median time until its handler. */
 export async function steadyJobs(
   harness: Harness,
   library: typeof Client,
@@ -92,7 +92,7 @@ export async function steadyJobs(
   };
 }
 
-/** The figures are one producer's rate of messages of 100 B, and the processor time of both sides. */
+/** The figures are one producer's rate of messages of 100 B, and the CPU time of both sides. */
 export async function bulkMessages(
   harness: Harness,
   library: typeof Client,

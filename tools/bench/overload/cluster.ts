@@ -1,4 +1,4 @@
-/** This module runs the three servers of a measurement, and limits their processor time. */
+/** This module runs the three servers of a measurement, and limits their CPU time. */
 
 import { join } from "@std/path";
 import type { Client } from "../../../lib/client/mod.ts";

@@ -2,7 +2,7 @@
  * This benchmark (`deno task bench overload [FOLDER]`) measures servers that are short of processor
  * time or have slow disks, and exits with 1 if this build misses a target. The folder is a checkout
  * of an earlier build with a compiled dist/trilog, whose figures appear in parentheses. A complete run
- * writes the tables of docs/figures/overload.md, which describes the method. It needs Linux, a C
+ * writes the tables of tools/bench/README.md, which describes the method. It needs Linux, a C
  * compiler and Python's confluent_kafka.
  *
  *     --only PART,...   any of plain, ids, http, sqs, kafka, syncs, stalls, slow-disk and failover

@@ -32,8 +32,8 @@ const STEADY_LOADS: readonly SteadyLoad[] = [
 
 const DELAY_ROWS = [
   { title: "median", field: "p50Ms", unit: " ms" },
-  { title: "99 %", field: "p99Ms", unit: " ms" },
-  { title: "processor time", field: "serverMicros", unit: " us" },
+  { title: "p99", field: "p99Ms", unit: " ms" },
+  { title: "CPU time", field: "serverMicros", unit: " us" },
 ] as const;
 type Limits = Partial<Record<typeof DELAY_ROWS[number]["field"], number>>;
 

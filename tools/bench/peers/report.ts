@@ -7,11 +7,10 @@ import { barChart } from "./chart.ts";
 import { baselineTable, comparisonTable, type Result } from "./comparison.ts";
 import { OTHER_BUILDS, type Part, PREVIOUS, type Row, type TableName } from "./part.ts";
 import type { Peer } from "./peer.ts";
-import { median } from "../figures.ts";
+import { median, RESULTS_PAGE } from "../figures.ts";
 import { formatFigure, PARTS } from "./rows.ts";
 
-const DOCS = join(import.meta.dirname!, "../../../docs");
-const RESULTS = join(DOCS, "figures/peers.jsonl");
+const RESULTS = join(import.meta.dirname!, "results.jsonl");
 
 /** Returns the median of each system that has results for the row. */
 function mediansOf(results: readonly Result[], { title }: Row): Map<string, number> {
@@ -59,7 +58,7 @@ function besideFirstPeer(parts: readonly Part[]): (readonly [Row, string])[] {
   return [...new Map(pairs.map((pair) => [pair[0].title, pair])).values()];
 }
 
-/** Returns the tables that have results, by the names of their markers in docs/figures.md. */
+/** Returns the tables that have results, by the names of their markers in tools/bench/README.md. */
 function pageTablesOf(results: readonly Result[], peers: readonly Peer[]): Map<string, string> {
   const ofPeers = peerResults(results);
   const tables = {
@@ -130,9 +129,9 @@ export async function saveResults(fresh: readonly Result[], peers: readonly Peer
   const all = [...earlier, ...fresh].filter(({ system }) => !OTHER_BUILDS.includes(system));
   const results = rowsIn(all).flatMap(({ title }) => all.filter(({ row }) => row === title));
   Deno.writeTextFileSync(RESULTS, results.map((result) => `${JSON.stringify(result)}\n`).join(""));
-  const chart = join(DOCS, "figures/peers.svg");
+  const chart = join(import.meta.dirname!, "results.svg");
   Deno.writeTextFileSync(chart, chartOf(peerResults(results), peers));
   await outputOf([Deno.execPath(), "fmt", "--quiet", chart]);
   const tables = pageTablesOf(results, peers);
-  for (const [mark, table] of tables) await writeReadmeTable(mark, table, join(DOCS, "figures.md"));
+  for (const [mark, table] of tables) await writeReadmeTable(mark, table, RESULTS_PAGE);
 }

@@ -93,7 +93,7 @@ const withoutKeys: Load = {
 const oneAtATime: Load = {
   rows: [
     { title: "own client, one at a time: median", field: "p50Ms", unit: " ms", isInChart: true },
-    { title: "own client, one at a time: 99 %", field: "p99Ms", unit: " ms" },
+    { title: "own client, one at a time: p99", field: "p99Ms", unit: " ms" },
   ],
   run: (nodes) => nodes.publish?.({ queues: 1, size: 100, inFlight: 1 }),
 };

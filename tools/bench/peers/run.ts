@@ -2,7 +2,7 @@
  * This benchmark (`deno task bench peers`) compares trilog with a minimal replicator, Kafka, NATS
  * JetStream, RabbitMQ and etcd. Each system runs as three nodes on this machine, and the systems
  * are measured alternately. Systems that are not installed are reported and skipped. The measured
- * rows are written to docs/figures.md and its chart after each load, except for those of floor, java
+ * rows are written to tools/bench/README.md and its chart after each load, except for those of floor, java
  * and partitions. A failure costs only its own figures. It is listed at the end, and makes the exit
  * status 1.
  *

@@ -1,6 +1,6 @@
 // This program fills a queue, and then starts the workers that empty it. Its argument is that of
 // application.mjs. It reads lines such as `20000 3`, which give the number of jobs and the steps of
-// each, and answers with the jobs per second and this process's microseconds of processor time a job.
+// each, and answers with the jobs per second and this process's microseconds of CPU time a job.
 
 import { equal } from "node:assert/strict";
 import { readFileSync } from "node:fs";

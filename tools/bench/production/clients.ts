@@ -30,7 +30,11 @@ for (const build of await comparedBuilds(flags._.map(String))) {
     clients[at].title,
     ...[plainMs, tlsMs, tlsMs / plainMs].map((figure) => figure.toFixed(2)),
   ]);
-  await report(null, [`${build.title}: median wait, ms`, "without TLS", "with TLS", "ratio"], rows);
+  await report(
+    null,
+    [`${build.title}: median latency, ms`, "without TLS", "with TLS", "ratio"],
+    rows,
+  );
   console.log();
 }
 console.log("The target is a ratio of at most 1.25.");

@@ -1,6 +1,6 @@
 /**
  * This benchmark (`deno task bench production [FOLDER...]`) runs workflows on three servers with TLS, users
- * and delayed links. docs/figures.md describes the method. Each folder is another checkout with a
+ * and delayed links. tools/bench/README.md describes the method. Each folder is another checkout with a
  * compiled dist/trilog. It needs Linux, root, a C compiler and Node.js. The other systems need
  * redis-server and rabbitmqctl on the PATH, and bullmq, ioredis and amqplib in NODE_PATH. It writes the
  * tables of the default loads into the manual, whatever their seconds, if the builds and both other
@@ -113,6 +113,6 @@ await withHarness(async (harness) => {
 if (parts.includes("one-server")) {
   const [{ plainMs, tlsMs }] = await measureClients(builds[0], [CLIENTS.node], ONE_SERVER_ROUNDS);
   await report(null, ["one server", "without TLS", "with TLS", "ratio"], [
-    ["median wait, ms", ...[plainMs, tlsMs, tlsMs / plainMs].map((figure) => figure.toFixed(2))],
+    ["median latency, ms", ...[plainMs, tlsMs, tlsMs / plainMs].map((figure) => figure.toFixed(2))],
   ]);
 }

@@ -17,9 +17,9 @@ export const jobsPerSecond: Figure = (samples) =>
   1_000 / perJob(({ elapsedMs }) => elapsedMs)(samples);
 
 const FIGURES: Readonly<Record<string, Figure>> = {
-  "median wait, ms": medianWaitMs,
-  "99th percentile, ms": (samples) => quantileOf(waitsOf(samples), 0.99),
-  "processor ms a job": processorMsPerJob,
+  "median latency, ms": medianWaitMs,
+  "p99 latency, ms": (samples) => quantileOf(waitsOf(samples), 0.99),
+  "CPU ms a job": processorMsPerJob,
   "KB allocated a job": perJob(({ allocatedBytes }) => allocatedBytes / 1_000),
   "jobs a second": jobsPerSecond,
 };

@@ -1,6 +1,6 @@
 /**
  * This module starts one system, puts the loads on it and removes it. An idle system would take
- * processor time from the next one, and a suspended one would wake up to elections and expired leases.
+ * CPU time from the next one, and a suspended one would wake up to elections and expired leases.
  */
 
 import { type Harness, nowMs, withHarness } from "../../harness/harness.ts";

@@ -1,7 +1,7 @@
 """Adds jobs one after another: `adds.py blocking|asyncio|celery COUNT`.
 
 Each line of input starts a round, which prints the adds a second and the microseconds of this
-process's processor time for each. trilog has a workflow, unless the variable PLAIN_QUEUE is set.
+process's CPU time for each. trilog has a workflow, unless the variable PLAIN_QUEUE is set.
 """
 
 import asyncio

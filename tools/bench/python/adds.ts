@@ -12,7 +12,7 @@ export const PLAIN_QUEUE = "PLAIN_QUEUE=1";
 export type Adder = "blocking" | "asyncio" | "celery";
 
 /**
- * Starts a program, whose rounds return the adds a second and its microseconds of processor time for
+ * Starts a program, whose rounds return the adds a second and its microseconds of CPU time for
  * each. `python` is an interpreter, after the variables that it gets.
  */
 export function sequentialAdds(

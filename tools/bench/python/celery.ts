@@ -95,7 +95,7 @@ export async function compareAdds(harness: Harness, jobs: number | null): Promis
     formatInteger(median(figures[at].slice(ADDS.warmUps).map((round) => round[column])));
   await report(
     jobs === null ? "python-adds" : null,
-    ["one call after another", "jobs per second", "us of the caller's processor time"],
+    ["one call after another", "jobs per second", "us of the caller's CPU time"],
     Object.keys(subjects).map((name, at) => [name, cell(at, 0), cell(at, 1)]),
   );
 }

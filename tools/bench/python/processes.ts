@@ -15,7 +15,7 @@ async function measure({ client, startWorker }: Setting, processes: number, jobs
   const queue = client.queue("busy");
   const run = async (count: number) => {
     const added = await Promise.all(Array.from({ length: count }, () => queue.add(null)));
-    // Waiting for all at once would take processor time from the worker.
+    // Waiting for all at once would take CPU time from the worker.
     await added.at(-1)!.result(WAIT);
     return added;
   };

@@ -1,6 +1,6 @@
 /**
  * This benchmark (`deno task bench restart FOLDER`) measures what a restart costs after many
- * workflows, beside the earlier build in FOLDER. It writes a table of docs/figures/capacity.md, and
+ * workflows, beside the earlier build in FOLDER. It writes a table of tools/bench/README.md, and
  * fails if a target is missed. It needs Linux.
  *
  *     --workflows N    the older of two ages, of which the younger is a fifth (default 500,000).

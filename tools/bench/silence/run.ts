@@ -3,7 +3,7 @@
  * longest wait of each kind of client, from the moment of the fault. The probes are light, so all
  * clusters run at the same time. It needs root, nft and HAProxy, and takes about five minutes.
  * It writes this build's table into the manual after both faults, and that of the peers if both have
- * run, provided that each server was silent for at least 15 seconds.
+ * run, provided that each server was unresponsive for at least 15 seconds.
  *
  *     --only PART,...      of waits, peers (needs Go, nats-server and etcd), idle, and kafka, which
  *                          tests the manual's settings and runs only if it is named
@@ -63,7 +63,7 @@ async function compareWaits(
     console.log();
   }
   if (schedule.silentSeconds < MIN_SILENT_SECONDS) return;
-  const heading = `silent for ${schedule.silentSeconds} s`;
+  const heading = `unresponsive for ${schedule.silentSeconds} s`;
   const ours = trials.filter(({ title }) => title === systems[0].title);
   if (hasLibraryProbes && ours.length === Object.keys(FAULTS).length) {
     await report("silence", [heading, ...ours.map(({ fault }) => FAULTS[fault])], rowsOf(ours));

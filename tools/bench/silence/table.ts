@@ -17,16 +17,16 @@ type Row = readonly [title: string, phase: Phase["kind"], probes: readonly strin
 const ROWS: readonly Row[] = [
   ["an idle worker gets its job", "silent", WORKERS],
   ["a caller gets its result", "silent", ["result", "Python result"]],
-  ["an add or a write", "silent", ["add", "Python add"]],
+  ["adding a job, or a write", "silent", ["add", "Python add"]],
   ["a new client with 2 s, whose first address is silent", "silent", ["new", "Python new"]],
   ["a worker, when that server returns", "back", WORKERS],
-  ["Python through HAProxy: a worker / a result / an add / a new client", "silent", BALANCED],
+  ["Python through HAProxy: a worker / a result / adding a job / a new client", "silent", BALANCED],
   ["the same, when that server returns", "back", BALANCED],
   ["a read of the store", "silent", ["read"]],
   ["a watch of the store", "silent", ["watch"]],
   ["a lock of 10 s", "silent", ["lock"]],
   ...KAFKA_ROWS,
-  ["for comparison, an add or a write without a fault", "healthy", ["add", "Python add"]],
+  ["for comparison, adding a job or a write, without a fault", "healthy", ["add", "Python add"]],
 ];
 
 /** Describes the operations that began in one kind of phase, or returns null without the probe. */

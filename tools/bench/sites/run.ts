@@ -1,6 +1,6 @@
 /**
  * This benchmark (`deno task bench sites`) runs three servers at a distance from each other, with the
- * default timeouts, and writes the tables of "Distance and backups" in docs/figures/capacity.md. It
+ * default timeouts, and writes the tables of "Distant sites" in tools/bench/README.md. It
  * needs root, curl, and Debian's vde-switch and vde-wirefilter. It fails if a cluster holds a needless
  * election, reports a false finding or loses a job.
  *
@@ -172,7 +172,7 @@ if (import.meta.main) {
       const titles = [
         "round trips, ms",
         "measured from the first site",
-        "delay, ms: median / 95 %",
+        "latency, ms: median / p95",
         "jobs/s",
         "cores in use",
       ];
@@ -191,8 +191,8 @@ if (import.meta.main) {
     } else if (part === "backups") {
       const titles = [
         "15 s",
-        "delay, ms: median / 99 % / longest",
-        "processor time: servers",
+        "latency, ms: median / p99 / longest",
+        "CPU time: servers",
         "command",
       ];
       await report(mark(part), titles, await withSites(chosen[0], measureBackups));

@@ -1,5 +1,5 @@
 /**
- * This module measures what sleeping jobs cost: the memory of a server, the processor time of idle
+ * This module measures what sleeping jobs cost: the memory of a server, the CPU time of idle
  * servers, and the time until their queue works again after its coordinator has been killed.
  */
 

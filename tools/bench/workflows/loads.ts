@@ -55,7 +55,7 @@ export async function onThreeServers(trial: Trial, options: RoundOptions): Promi
   return { waitMsOnThree: medianWaitMs([sample]) };
 }
 
-/** Returns the milliseconds of processor time that all servers use in a second. */
+/** Returns the milliseconds of CPU time that all servers use in a second. */
 export async function idleCost({ pids }: Trial, seconds: number): Promise<number> {
   const [meters, startMs] = [pids.map(startThreadMeter), nowMs()];
   await sleep(seconds * 1_000);

@@ -1,7 +1,7 @@
 /**
  * This benchmark (`deno task bench workflows [FOLDER]`) compares a workflow that has its default
  * settings with a plain queue, with BullMQ, with the compiled checkout in FOLDER, and with a control.
- * docs/figures.md describes the method. It needs Linux, root, a C compiler, Node.js, redis-server, and
+ * tools/bench/README.md describes the method. It needs Linux, root, a C compiler, Node.js, redis-server, and
  * bullmq and ioredis in NODE_PATH. It writes its table into the manual if no part or system is missing,
  * nothing is scaled, and there are at least two rounds of five seconds.
  *

@@ -28,25 +28,25 @@ interface Row {
 
 const ROWS: readonly Row[] = [
   {
-    title: "one server, 10 jobs/s: processor ms a job",
+    title: "one server, 10 jobs/s: CPU ms a job",
     figure: "processorMsAt10",
     beside: "plain",
     target: ["at most", 1.15],
   },
   {
-    title: "one server, 50 jobs/s: processor ms a job",
+    title: "one server, 50 jobs/s: CPU ms a job",
     figure: "processorMsAt50",
     beside: "plain",
     target: ["at most", 1.15],
   },
   {
-    title: "one server, 50 jobs/s: median wait, ms",
+    title: "one server, 50 jobs/s: median latency, ms",
     figure: "waitMs",
     beside: "bullmq",
     target: ["at most", 1.25],
   },
   {
-    title: "three servers, 50 jobs/s: median wait, ms",
+    title: "three servers, 50 jobs/s: median latency, ms",
     figure: "waitMsOnThree",
     beside: "bullmq",
     target: ["at most", 1.3],
@@ -58,7 +58,7 @@ const ROWS: readonly Row[] = [
     target: ["at least", 3],
   },
   {
-    title: "three steps: the worker's processor µs a job",
+    title: "three steps: the worker's CPU µs a job",
     figure: "workerMicros",
     beside: "earlier",
     target: ["at most", 0.5],
@@ -69,8 +69,8 @@ const ROWS: readonly Row[] = [
     beside: "bullmq",
     target: ["at least", 0.6],
   },
-  { title: "one idle server: processor ms a second", figure: "idleMs", beside: "bullmq" },
-  { title: "three idle servers: processor ms a second", figure: "idleMsOnThree", beside: "bullmq" },
+  { title: "one idle server: CPU ms a second", figure: "idleMs", beside: "bullmq" },
+  { title: "three idle servers: CPU ms a second", figure: "idleMsOnThree", beside: "bullmq" },
 ];
 
 export function formatFigure(value: number): string {

@@ -12,7 +12,7 @@ import trilog
 #: The names of the probes and of their queues begin with this.
 NAME = sys.argv[1]
 ADDRESSES = os.environ["TRILOG_BOOTSTRAP"].split(",")
-#: The handshakes of a new client cost processor time that the other probes need.
+#: The handshakes of a new client cost CPU time that the other probes need.
 #: A balancer uses a silent server for only a few seconds, and so needs more samples.
 NEW_CLIENT_INTERVAL = 5 if len(ADDRESSES) > 1 else 2
 

@@ -10,7 +10,7 @@ import { newClient } from "./clients.ts";
 
 type Operation = (tick: number, server: number) => Promise<unknown>;
 
-/** The handshakes of a new client cost processor time that the other probes need. */
+/** The handshakes of a new client cost CPU time that the other probes need. */
 const NEW_CLIENT_INTERVAL = 5;
 
 const ticks = new EventEmitter().setMaxListeners(0);

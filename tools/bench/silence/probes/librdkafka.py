@@ -12,7 +12,7 @@ CONNECTION = {
     "bootstrap.servers": os.environ["TRILOG_BOOTSTRAP"],
     "security.protocol": "SASL_SSL",
     "ssl.ca.location": os.environ["TRILOG_TLS_CA"],
-    # SCRAM would cost each new connection processor time that the other probes need.
+    # SCRAM would cost each new connection CPU time that the other probes need.
     "sasl.mechanism": "PLAIN",
     "sasl.username": os.environ["TRILOG_USER"],
     "sasl.password": Path(os.environ["TRILOG_PASSWORD_FILE"]).read_text().strip(),
