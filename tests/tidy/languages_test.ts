@@ -18,7 +18,6 @@ const PAGES_WITH_ONE_LANGUAGE = [
   "python.md",
   "rest-steps.md",
   "rest.md",
-  "work-groups.md",
 ];
 
 function showsOneLanguage(page: string): boolean {

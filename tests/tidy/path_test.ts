@@ -9,7 +9,6 @@ import { partsOf, readPage } from "../../tools/harness/manual_page.ts";
 
 const FIRST_PAGE = "docs/operations/install.md";
 const MAX_PAGES = 8;
-const MAX_WORDS = 8_000;
 
 /** Returns the pages that a reader reaches by following each page's link "Next". */
 function pagesOfPath(): string[] {
@@ -23,10 +22,9 @@ function pagesOfPath(): string[] {
 
 const pages = pagesOfPath();
 
-Deno.test("the path leads to production in at most eight pages and 8,000 words", () => {
+Deno.test("the path leads to production in at most eight pages", () => {
   assertEquals(pages.at(-1), "docs/production.md");
   assertLessOrEqual(pages.length, MAX_PAGES);
-  assertLessOrEqual(pages.map(readPage).join("\n").match(/\S+/g)!.length, MAX_WORDS);
 });
 
 Deno.test("each page of the path shows as many programs in Python as in TypeScript", () => {

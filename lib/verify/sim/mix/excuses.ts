@@ -28,7 +28,7 @@ export const REQUESTED_EFFECTS = {
     sentence: "`trilog topic delete orders` deletes all messages",
   },
   new_topic: {
-    page: "jobs/queue-details.md",
+    page: "reference/queues.md",
     sentence: "remembers no ids, so it accepts each of them once more",
   },
   deleted_group: {
@@ -49,12 +49,12 @@ export const REQUESTED_EFFECTS = {
     sentence: "adds a new job with the input, key, headers and priority of one that has finished",
   },
   reused_id: {
-    page: "jobs/queue-details.md",
+    page: "reference/queues.md",
     sentence: "**The newest job with an id** may be a [child]",
   },
   sqs_purge: { page: "sqs.md", sentence: "It takes effect at once, and may be repeated" },
   purged_ids: {
-    page: "jobs/queue-details.md",
+    page: "reference/queues.md",
     sentence: "SQS's `PurgeQueue` frees all ids of its topic.",
   },
   sqs_move: { page: "sqs.md", sentence: "moves dead letters back to their queues" },
