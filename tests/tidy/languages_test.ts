@@ -11,12 +11,7 @@ const PAGES_WITH_ONE_LANGUAGE = [
   "coming-from-inngest.md",
   "django.md",
   "endpoints.md",
-  "node-frameworks.md",
-  "python-middleware.md",
-  "python-production.md",
-  "python-workers.md",
   "python.md",
-  "rest-steps.md",
   "rest.md",
 ];
 

@@ -312,7 +312,7 @@ export const SUITES: Scripts = {
   },
   "node-frameworks": {
     script: "tests/integration/docs/node_frameworks.ts",
-    description: "run docs/jobs/node-frameworks.md under Next.js and Vite, with edits and a " +
+    description: "run docs/client-library.md under Next.js and Vite, with edits and a " +
       "build; installs them with npm",
   },
   "python-hosts": {
@@ -323,7 +323,7 @@ export const SUITES: Scripts = {
   "python-install": {
     script: "tests/integration/python/install.ts",
     description: "install both Python distributions from wheels and from the git URL of this " +
-      "repository, and follow docs/jobs/python-production.md with them",
+      "repository, and follow docs/jobs/django.md with them",
   },
   "django": {
     script: "tests/integration/python/django.ts",

@@ -1,5 +1,5 @@
 /**
- * This script (`deno task suite node-frameworks`) runs the files of docs/jobs/node-frameworks.md
+ * This script (`deno task suite node-frameworks`) runs the files of docs/client-library.md
  * under Next.js and Vite, with the installed package. Like a page, they have no outside network.
  */
 
@@ -68,7 +68,7 @@ await withHarness(async (harness) => {
   const project = await projectWith(harness, npm, "module", library, ...PACKAGES);
   const [[, firstModule]] = filesOf("docs/jobs/README.md");
   const files = [
-    ...filesOf("docs/jobs/node-frameworks.md"),
+    ...filesOf("docs/client-library.md"),
     ["offline.cjs", OFFLINE],
     ["vite.config.js", VITE_CONFIGURATION],
     ["app/mail/first-page.mjs", firstModule.replace(/<.*>/, "")],

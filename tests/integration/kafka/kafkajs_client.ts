@@ -41,7 +41,7 @@ export async function withAdmin<T>(kafka: Kafka, use: (admin: Admin) => Promise<
 /**
  * Returns a producer, and a function that sends until every partition has acknowledged its messages.
  * kafkajs silently drops those of a partition whose leader moves to a broker that has already
- * answered the same `send` (docs/kafka/producers.md).
+ * answered the same `send` (docs/kafka.md).
  */
 function idempotentProducer(kafka: Kafka) {
   const choose = Partitioners.DefaultPartitioner();

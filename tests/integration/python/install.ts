@@ -2,7 +2,7 @@
  * This script (`deno task suite python-install`) installs both Python distributions into new
  * environments without Node.js and Deno: from wheels, as docs/jobs/python.md says, and from the git
  * URL of this repository's last commit, as docs/operations/install.md says. It then follows
- * docs/jobs/python-production.md. It also installs what docs/example/README.md needs, and
+ * docs/jobs/django.md. It also installs what docs/example/README.md needs, and
  * the wheels that a release uploads.
  */
 
@@ -16,7 +16,7 @@ import { runScript } from "../docs/run.ts";
 import { scriptOf } from "../docs/script.ts";
 import { findModernPython } from "../../../tools/harness/python_tools.ts";
 
-const PRODUCTION = "docs/jobs/python-production.md";
+const PRODUCTION = "docs/jobs/django.md";
 const TEST = `
 import importlib.util, trilog
 queue = trilog.Client().queue("doubles")

@@ -20,7 +20,7 @@ export const REQUESTED_EFFECTS = {
     sentence: "Retention limits and compaction delete messages on purpose.",
   },
   deleted_records: {
-    page: "streams/retention.md",
+    page: "streams/topics.md",
     sentence: "Kafka's `DeleteRecords` deletes the messages of a partition before a given offset.",
   },
   deleted_topic: {
