@@ -115,7 +115,7 @@ jobs:
           name: release
           path: release
       - run: |
-          notes="$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/docs/upgrade-notes.md"
+          notes="$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/docs/reference/upgrade-notes.md"
           gh release create "$GITHUB_REF_NAME" release/* --repo "$GITHUB_REPOSITORY" --draft \
             --verify-tag --title "trilog ${GITHUB_REF_NAME#v}" \
             --notes "Read the [upgrade notes]($notes) before you upgrade. $DROPPED"

@@ -4,11 +4,10 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { VERSION } from "../../lib/base/version.ts";
 import { allPages, readPage } from "../../tools/harness/manual_page.ts";
 
-const NOTES = "docs/upgrade-notes.md";
+const NOTES = "docs/reference/upgrade-notes.md";
 /** The pages that name earlier versions on purpose. A figure names the version that was measured. */
 const PAGES_WITH_HISTORY = [
   NOTES,
-  "docs/older-releases.md",
   "docs/figures.md",
   "docs/figures/capacity.md",
 ];

@@ -1,6 +1,6 @@
 /**
- * This test runs the procedure in docs/operations/move-to-server.md that migrates a cluster from
- * `trilog up` to `trilog server`, with a pause and a repeated step.
+ * This test runs the procedure in docs/operations/managers-and-brokers.md that migrates a cluster
+ * from `trilog up` to `trilog server`, with a pause and a repeated step.
  */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
@@ -11,8 +11,8 @@ import { IS_FULL_SWEEP } from "../../runner/sweeps.ts";
 
 /** Returns the shell blocks of the steps, with the test's ports instead of 9001 to 9013. */
 function documentedBlocks(basePort: number): string[] {
-  const text = Deno.readTextFileSync(join(ROOT, "docs/operations/move-to-server.md"));
-  const [, section] = text.split("\n## ");
+  const text = Deno.readTextFileSync(join(ROOT, "docs/operations/managers-and-brokers.md"));
+  const [, section] = text.split("\n### Steps\n");
   return [...section.matchAll(/```sh\n(.*?)```/gs)].map(([, block]) =>
     block.replaceAll(/:90(\d\d)/g, (_, offset) => `:${basePort + Number(offset)}`)
   );

@@ -11,7 +11,7 @@ const withPrograms = skippedIf(chromium === null || nginx === null);
 
 /** Returns the manual's configuration, with other addresses and inside a complete file. */
 function configuration(directory: string, proxy: string, server: string): string {
-  const manual = Deno.readTextFileSync(join(ROOT, "docs/operations/proxies.md"));
+  const manual = Deno.readTextFileSync(join(ROOT, "docs/operations/networking.md"));
   const site = /^upstream [^`]+/m.exec(manual)![0]
     .replace(/127\.0\.0\.1:(900\d|8080)/g, (_, port) => port === "8080" ? proxy : server);
   const paths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]

@@ -178,7 +178,7 @@ const UNPROVEN_REFUSALS: { readonly [Code in ErrorCode]?: string } = {
   wrong_cluster: "it belongs to another cluster",
   unavailable: "it has not received its cluster's users yet, or the handshake took too long. " +
     "A cluster that has lost all its data has no users until it is restored " +
-    "(see docs/operations/after-a-fire.md#restore)",
+    "(see docs/operations/disaster-recovery.md#restore)",
   overloaded: "it has reached its connection limit",
   shutting_down: "it is shutting down",
 };

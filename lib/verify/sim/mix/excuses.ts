@@ -59,7 +59,7 @@ export const REQUESTED_EFFECTS = {
   },
   sqs_move: { page: "sqs.md", sentence: "moves dead letters back to their queues" },
   restore: {
-    page: "operations/after-a-restore.md",
+    page: "operations/disaster-recovery.md",
     sentence: "Everything that was written after the backup is missing afterwards.",
   },
   unclean_recovery: {
