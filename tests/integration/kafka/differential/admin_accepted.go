@@ -71,7 +71,7 @@ var clusterDifferences = []Accepted{{
 
 var topicDifferences = []Accepted{{
 	API: "CreateTopics, Metadata", Field: "Topics, Topics.ErrorCode",
-	When: "Kafka's internal topics do not exist and cannot be created (17).", Reason: "trilog stores that state elsewhere. [Monitors that read them](kafka.md#monitoring-lag) do not work.", Applies: noted("internal topic"),
+	When: "Kafka's internal topics do not exist and cannot be created (17).", Reason: "trilog stores that state elsewhere. [Monitors that read them](../kafka.md#monitoring-lag) do not work.", Applies: noted("internal topic"),
 }, {
 	API: "Metadata", Field: "Topics, Topics.ErrorCode",
 	When: "An automatically created topic is in the first response.", Reason: "This saves the client a retry.", Applies: noted("automatic creation"),
@@ -91,13 +91,13 @@ var topicDifferences = []Accepted{{
 var settingDifferences = []Accepted{{
 	API: "CreateTopics, DescribeConfigs", Field: "Topics.Configs.Value, Resources.Configs.Value, Resources.Configs.ConfigSynonyms.Value",
 	When:   "The defaults or effective values of retention, sizes, timestamps and durability differ.",
-	Reason: "trilog reports the value that [takes effect](kafka/settings.md).",
+	Reason: "trilog reports the value that [takes effect](../kafka/settings.md).",
 	Applies: ofSettings("retention.ms", "flush.ms", "flush.messages", "log.flush.interval.messages", "unclean.leader.election.enable",
 		"segment.bytes", "log.segment.bytes", "max.message.bytes", "message.max.bytes", "max.decompressed.message.bytes",
 		"message.timestamp.after.max.ms", "log.message.timestamp.after.max.ms"),
 }, {
 	API: "CreateTopics", Field: "Topics.Configs.Value",
-	When: "One server reports `min.insync.replicas` as 1 for a topic that sets it to 2.", Reason: "trilog reports the value that [takes effect](kafka/settings.md).",
+	When: "One server reports `min.insync.replicas` as 1 for a topic that sets it to 2.", Reason: "trilog reports the value that [takes effect](../kafka/settings.md).",
 	Applies: func(d Difference) bool { return settingOf(d) == "min.insync.replicas" && d.Is(2, 1) },
 }, {
 	API: "CreateTopics", Field: "Topics.Configs.Value",
