@@ -43,7 +43,7 @@ export const search: DefaultTheme.LocalSearchOptions = {
       boost: { title: 3, titles: 2, text: 1 },
       // A guide answers a question better than a list of flags, or a note on an earlier release.
       boostDocument: (id) =>
-        /\/(reference\/|upgrade-notes|older-releases|figures)/.test(id) ? 0.5 : 1,
+        /\/(reference\/|tools\/bench|figures)/.test(id) ? 0.5 : 1,
     },
   },
 };
