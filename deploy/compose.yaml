@@ -4,7 +4,7 @@
 # Clients on the host use localhost:19001,localhost:19002,localhost:19003.
 # Clients in this network use trilog-1:9001,trilog-2:9001,trilog-3:9001.
 # There is no token, so the ports are published on the host's loopback address only.
-# If you take backups, enable --start-closed for all three (see docs/operations/after-a-fire.md).
+# If you take backups, enable --start-closed for all three (see docs/operations/disaster-recovery.md).
 name: trilog
 
 x-server: &server

@@ -95,7 +95,7 @@ spec:
             # This flag is needed because the mounted token file is readable by the pod's group.
             - --insecure
             # Enable this in production, and run `trilog cluster open` once. If all volumes are lost,
-            # applications then wait for the restore (see docs/operations/after-a-fire.md).
+            # applications then wait for the restore (see docs/operations/disaster-recovery.md).
             # - --start-closed
           ports:
             - containerPort: 9001

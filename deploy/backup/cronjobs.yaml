@@ -1,4 +1,4 @@
-# Backups of the servers of statefulset.yaml, in their namespace (see docs/operations/routine-backups.md):
+# Backups of the servers of statefulset.yaml, in their namespace (see docs/operations/backup-and-restore.md#back-up-regularly):
 #   kubectl create secret generic trilog-backup --from-env-file=restic.env
 #   kubectl apply -f deploy/backup/cronjobs.yaml
 apiVersion: batch/v1

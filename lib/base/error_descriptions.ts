@@ -131,12 +131,12 @@ export const ERROR_SECTIONS: readonly ErrorSection[] = [{
       "The token, user name or password is missing or wrong, or the request is reserved for " +
       "the cluster's own servers.",
       "Pass `--token-file`, or `--user` and `--password-file`. Over HTTP, send an " +
-      "`Authorization` header. See [Security](../security.md).",
+      "`Authorization` header. See [Users and permissions](../security.md).",
     ],
     not_authorized: [
       "The login succeeded, but the user lacks the permission that the message names.",
       "Run `trilog whoami`, and let an administrator add the permission with `trilog grant`. " +
-      "See [permissions by operation](../permissions.md).",
+      "See [permissions by operation](permissions.md).",
     ],
     too_many_attempts: [
       "Too many wrong passwords have come from your IP address. Another client at that address " +

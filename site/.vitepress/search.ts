@@ -42,8 +42,7 @@ export const search: DefaultTheme.LocalSearchOptions = {
       fuzzy: (term) => term.length > 5 && 1,
       boost: { title: 3, titles: 2, text: 1 },
       // A guide answers a question better than a list of flags, or a note on an earlier release.
-      boostDocument: (id) =>
-        /\/(reference\/|tools\/bench|figures)/.test(id) ? 0.5 : 1,
+      boostDocument: (id) => /\/(reference\/|tools\/bench|figures)/.test(id) ? 0.5 : 1,
     },
   },
 };

@@ -2,10 +2,12 @@
 
 import { assertEquals, assertGreater } from "@std/assert";
 import { isBroken, type Link } from "../integration/docs/links.ts";
-import { ROOT } from "../../tools/harness/manual_page.ts";
+import { readPage, ROOT } from "../../tools/harness/manual_page.ts";
 import { outputOf } from "../../tools/harness/programs.ts";
 import { movedPages } from "../../tools/site/redirects.ts";
 import { hasSources, RELEASES } from "../releases/builds.ts";
+
+const MAX_STUB_LENGTH = 500;
 
 const ignore = !RELEASES.every(hasSources);
 const git = (...words: string[]) => outputOf(["git", ...words], { cwd: ROOT });
@@ -38,7 +40,8 @@ Deno.test(
   },
 );
 
-Deno.test("every redirect leads from a page that is gone to a place that exists", () => {
-  const isWrong = ([path, target]) => !isBroken({ path }) || isBroken(linkOf(target));
+Deno.test("every redirect leads from a stub or a page that is gone to a place that exists", () => {
+  const isVacant = (path) => isBroken({ path }) || readPage(path).length < MAX_STUB_LENGTH;
+  const isWrong = ([path, target]) => !isVacant(path) || isBroken(linkOf(target));
   assertEquals([...movedPages()].filter(isWrong), []);
 });

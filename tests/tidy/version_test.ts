@@ -9,7 +9,6 @@ const NOTES = "docs/reference/upgrade-notes.md";
 const PAGES_WITH_HISTORY = [
   NOTES,
   "docs/figures.md",
-  "docs/figures/capacity.md",
 ];
 
 // `npm pack` refuses a package.json without a version.

@@ -115,7 +115,7 @@ function commonBlocks(): string[] {
         "the message names a group or a topic, `phrases` says where, so that a library can write " +
         "the name of its queue there.",
       "A cluster without a token and without users needs no login. The routes' permissions apply " +
-        "to [users](../permissions.md).",
+        "to [users](../security.md).",
       "[Limits](limits.md#the-http-api) lists the size limits and timeouts.",
     ),
     md.table(["status", "meaning"], Object.entries({ ...COMMON_FAILURES, ...OTHER_FAILURES })),

@@ -174,7 +174,7 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
       `${count(MAX_REQUESTS)} (${size(limits.partitionRequestsBytes)})`,
       `Ids are forgotten after only ${time(limits.minRequestMemoryMs)}. If the table is ` +
       "still full, new requests get status 503 with `Retry-After`. Each " +
-      "[job with an id](../jobs/ids.md#limits) counts as one request.",
+      "[job with an id](../jobs/enqueue.md#limits-of-ids) counts as one request.",
     ],
   ],
 }, {
@@ -688,7 +688,7 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
       `${count(limits.waitingAppends)} for ${time(limits.appendWaitMs)}, with ` +
       `${size(limits.waitingAppendBytes)} in trilog's protocol or ` +
       `${size(limits.waitingBodyBytes)} over HTTP`,
-      "They are [refused](../operations/overload.md) with `overloaded`. Kafka's are only delayed.",
+      "They are [refused](../operations/monitoring.md#overload) with `overloaded`. Kafka's are only delayed.",
     ],
     [
       "Sustained delay of a server's event loop",

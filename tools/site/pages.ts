@@ -5,10 +5,10 @@
 
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
-import { allPages, readPage, ROOT } from "../harness/manual_page.ts";
+import { readPage, ROOT } from "../harness/manual_page.ts";
 import { isImage, locationOf } from "./locations.ts";
 import { siteMarkdown } from "./markdown.ts";
-import { movedPages, redirectPage } from "./redirects.ts";
+import { currentPages, movedPages, redirectPage } from "./redirects.ts";
 import { folderPage, sourcePage } from "./source_pages.ts";
 
 export interface Contents {
@@ -19,7 +19,7 @@ export interface Contents {
 }
 
 export function siteContents(): Contents {
-  const paths = new Set(allPages());
+  const paths = new Set(currentPages());
   const pages = new Map([["/index.html", homePage()]]);
   const files = new Map<string, string | Uint8Array>();
   for (const path of paths) {

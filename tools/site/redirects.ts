@@ -2,12 +2,18 @@
 
 import { escape } from "@std/html/entities";
 import { relative } from "node:path/posix";
-import { readPage } from "../harness/manual_page.ts";
+import { allPages, readPage } from "../harness/manual_page.ts";
 import { locationOf } from "./locations.ts";
 
 /** Maps each former page to its new place, which is a page with an optional anchor. */
 export function movedPages(): Map<string, string> {
   return new Map(Object.entries(JSON.parse(readPage("site/moved_pages.json"))));
+}
+
+/** Returns the pages of the manual, without the stubs that only released programs link to. */
+export function currentPages(): string[] {
+  const moved = movedPages();
+  return allPages().filter((page) => !moved.has(page));
 }
 
 /**

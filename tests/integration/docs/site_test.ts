@@ -92,7 +92,7 @@ const ON_A_DESKTOP: Readonly<Record<string, Check>> = {
   async "the pictures follow the theme that the reader chooses"(reader) {
     const { page } = reader;
     const picture = () => page.locator(".vp-doc img:visible").first().getAttribute("src");
-    await reader.visit("dashboard.html");
+    await reader.visit("operations/monitoring.html");
     assertStringIncludes((await picture())!, "-light.png");
     await page.locator(".VPSwitchAppearance:visible").click();
     await page.waitForSelector("html.dark");
@@ -104,6 +104,13 @@ const ON_A_DESKTOP: Readonly<Record<string, Check>> = {
   async "an anchor that has moved leads to its new page"({ page, site }) {
     await page.goto(`${site}reference/library.html#queueadd`);
     await page.waitForURL(/library\/queues\.html#queueadd$/);
+  },
+
+  async "a page that has moved leads to its new place"({ page, site }) {
+    await page.goto(`${site}jobs/ids.html`);
+    await page.waitForURL(/jobs\/enqueue\.html#.*id/);
+    await page.goto(`${site}operations/after-a-fire.html#restore`);
+    await page.waitForURL(/operations\/disaster-recovery\.html#restore$/);
   },
 
   async "a link to a source file shows that file"(reader) {

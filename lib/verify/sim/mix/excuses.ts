@@ -82,7 +82,7 @@ export const EXCEPTIONS = {
     "The server cannot know that the work was done, so it gives the job to another worker.",
   unreported_attempt: "The job can then lose an attempt although its handler was never called.",
   rate_after_failover:
-    "The one period around the failover can therefore have up to twice as many starts",
+    "The one period around the failover can therefore start up to twice as many jobs",
   unfair_turns: "Until it has read them, one key can get more turns than the others",
   cancelled_slot:
     "The job counts towards the concurrency limits until then, or until its lease expires.",
