@@ -5,7 +5,7 @@ import json
 
 import pytest
 from both_forms import after_responses
-from processes import PATIENCE, fails_with
+from processes import PATIENCE, eventually, fails_with
 from releases import Releases, reaches
 from slow_link import SlowLink
 
@@ -119,6 +119,14 @@ def test_a_worker_keeps_the_old_limit_if_its_servers_store_no_large_values(relea
     job = releases.deploy(agent_of(releases, {"page": "x" * 262_143}), 1).add(None)
     with fails_with("job_failed", "step 'page'.*262,144. From feature level 9 on.*4,194,304"):
         job.result(PATIENCE)
+
+
+def test_the_log_of_a_value_that_is_too_large_does_not_blame_a_suspension(releases, caplog):
+    job = releases.deploy(agent_of(releases, {"page": "x" * 4 * MIB}), 1).add(None)
+    with fails_with("job_failed", "step 'page'.*4,194,304"):
+        job.result(PATIENCE)
+    eventually(lambda: "will not be retried: Cannot store the value of step 'page'" in caplog.text)
+    assert "Suspended" not in caplog.text
 
 
 @pytest.mark.parametrize("has_server", [True, False])

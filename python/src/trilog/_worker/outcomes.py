@@ -69,7 +69,9 @@ def complete(attempt: Attempt, job: BaseJob[Any], result: object) -> None:
 def fail(attempt: Attempt, error: BaseException) -> None:
     if attempt.end_reason is not None:
         if isinstance(attempt.end_reason, PermanentError):
-            log_failure(attempt, str(attempt.end_reason), error, is_final=True)
+            # `Suspended` or a cancellation has only ended the handler, so its traceback misleads.
+            shown = error if isinstance(error, Exception) else None
+            log_failure(attempt, str(attempt.end_reason), shown, is_final=True)
         return
     route, cause, pause_seconds = verdict_of(attempt, error)
     fields: Fields = {} if pause_seconds is None else {"pause_seconds": pause_seconds}
