@@ -46,7 +46,7 @@ groups:
           summary: "Commits on {{ $labels.server }} are slow"
           description: >-
             More than 1 % of a server's writes take over 1 s. Check its disk
-            (`trilog_disk_sync_seconds`), its processor and the network.
+            (`trilog_disk_sync_seconds`), its CPU and the network.
 
       - alert: TrilogLinkIsBroken
         expr: |
@@ -192,10 +192,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Server {{ $labels.server }} is short of processor time"
+          summary: "Server {{ $labels.server }} is short of CPU time"
           description: >-
-            A server answers slowly, and may refuse new messages. Raise its processor limit, stop
-            other programs on its machine, or send less. A restart does not help.
+            A server answers slowly, and may refuse new messages. Raise its CPU limit, stop other
+            programs on its machine, or send less. A restart does not help.
 
       - alert: TrilogMemoryIsNearlyFull
         expr: |
@@ -622,8 +622,9 @@ groups:
         annotations:
           summary: "The steps of dead jobs will stop queue {{ $labels.group }}"
           description: >-
-            Dead jobs keep their steps, and no new jobs start when those fill their room. Retry or
-            cancel them, or give the queue a dead-letter topic and a short `--keep-dead`.
+            Dead jobs keep their steps, and no new jobs start when those fill the queue's memory
+            for steps. Retry or cancel them, or give the queue a dead-letter topic and a short
+            `--keep-dead`.
 
       - alert: TrilogJobsAreHeldBack
         expr: |
@@ -698,8 +699,8 @@ groups:
         annotations:
           summary: "Jobs of workflow {{ $labels.group }} wait for a worker with version {{ $labels.needed_version }}"
           description: >-
-            No job goes to a lower version than has run it. After a rollback, release the corrected
-            code with a higher version.
+            A job never goes to a worker whose version is lower than one that has already run it.
+            After a rollback, deploy the corrected code with a higher version.
 
       - alert: TrilogOutboxIsFull
         expr: |

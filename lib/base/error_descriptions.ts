@@ -52,7 +52,7 @@ export const ERROR_SECTIONS: readonly ErrorSection[] = [{
       "`trilog explain` that a leader exists.",
     ],
     overloaded: [
-      "The server is short of processor time, has too many requests, connections or unwritten " +
+      "The server is short of CPU time, has too many requests, connections or unwritten " +
       "bytes, or one of its tables is full or a file is in use. The message says which.",
       "Wait and retry, and send fewer requests at a time. If the message names a " +
       "[limit](limits.md), remove what you no longer need.",

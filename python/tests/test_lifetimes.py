@@ -292,7 +292,7 @@ def test_a_wait_refuses_late_signals_and_the_history_names_the_dropped_ones(rele
         await job.wait_for("saved")
 
     job = reaches(releases.deploy(handle, 1, history=True).add(None), "suspended")
-    with fails_with("job_finished", "refuses late ones"):
+    with fails_with("job_finished", "refuse late signals"):
         job.signal("item")
     job.signal("coupon")
     job.signal("saved")

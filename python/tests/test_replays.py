@@ -74,7 +74,7 @@ def test_a_replay_predicts_the_jobs_that_a_release_holds(releases, caplog):
     ]
     assert isinstance(report.jobs[2].error, KeyError)
     [warning] = report.warnings
-    assert f"Job {jobs[3].address} has stored wait 'go', which this handler waives" in warning
+    assert f"Job {jobs[3].address} has stored wait 'go', which this handler skips" in warning
     assert (releases.effects, [job.timeline() for job in jobs]) == ([], before)
     assert "failed in attempt" not in caplog.text
 

@@ -130,7 +130,7 @@ Deno.test("in the last quarter, sending steps wait, explain says so, and dead le
   doomed.process(() => Promise.reject(new Error("it broke")), { onError() {} });
   await cluster.run(4_000);
   assertEquals([steps, broker.servedReplica("logs", 0).machine.endOffset], [["plain"], 1]);
-  assertMatch((await finding("disk_refuses_data")).advice, /keeps more than it frees/);
+  assertMatch((await finding("disk_refuses_data")).advice, /more data than they free/);
   await leave(0.4 * MARGIN);
   await cluster.until("the step is stored", () => steps.length === 2);
 });

@@ -84,7 +84,8 @@ Deno.test("a job that has ended without a state treats late calls like any job t
     }, (line) => warnings.push(line))();
     late.send("mail", 1);
     assertEquals(warnings, [
-      "Job q/0/0 has discarded a message to mail, because it was done already",
+      "Job q/0/0 has discarded a message to mail, because the job had already completed. " +
+      "Await the code that sends it before the handler returns",
     ]);
     let hasRun = false;
     void late.step("late", () => hasRun = true);

@@ -57,7 +57,7 @@ Deno.test("a full queue refuses the appends of each protocol without effect, and
   stop();
   for (const { status, text } of await cluster.settle(sends)) {
     assertEquals(status, 503);
-    assertStringIncludes(text, "short of processor time");
+    assertStringIncludes(text, "short of CPU time");
   }
   await cluster.settle(adds);
   assertEquals(await count(), 4);
@@ -79,7 +79,7 @@ for (const pauseMs of [300, 1_500]) {
     }
     const { status, contacts } = await cluster.settle(readEvidence(cluster));
     const [headline] = statusLines(status, false, Infinity, null, contacts);
-    assertStringIncludes(headline, "SUSPECT: s3 is short of processor time;");
+    assertStringIncludes(headline, "SUSPECT: s3 is short of CPU time;");
     stop();
     if (pauseMs > 1_000) machine.process.pause();
     await cluster.run(15_000);

@@ -46,7 +46,7 @@ interface Waiting {
 /** All refusals share one error, because a stack trace would be a large part of their cost. */
 const REFUSAL = new TrilogError(
   "overloaded",
-  "Cannot accept messages: the server is short of processor time, and has stored none of them. " +
+  "Cannot accept messages: the server is short of CPU time, and has stored none of them. " +
     "Try again later",
 );
 

@@ -12,9 +12,9 @@ const REUSE_MS = 1_000;
 /** The error of a call or an object that belongs to the cluster which its client has left. */
 export class ClusterRestoredError extends TrilogError {
   constructor() {
-    const reason = "this client now uses a cluster that was restored from a backup, where an " +
-      "earlier address or offset may name another job. Repeat any other call, and create " +
-      "consumers again";
+    const reason = "this client has switched to a cluster that was restored from a backup, where " +
+      "an earlier address or offset may name another job. Look the job up again by its id, " +
+      "repeat any other call, and create consumers again";
     super("wrong_cluster", `Cannot continue with the earlier cluster: ${reason}`);
   }
 }

@@ -60,7 +60,8 @@ export class EventTopic<Input = unknown, Data = Stored<Input>> {
   ) {
     this.name = nameOption("name", name);
     if (eventOfGroup(groupOfSubscription(name, "name")) === null) {
-      const reason = "the groups of SQS queues begin with sqs and a dot. Choose another name";
+      const reason = "that name is reserved, because the groups of SQS queues begin with sqs and " +
+        "a dot. Choose another name";
       throw new TrilogError("invalid_argument", `Cannot use event ${name}: ${reason}`);
     }
     const advice = ". Settings such as retries belong to each subscription";
@@ -80,7 +81,8 @@ export class EventTopic<Input = unknown, Data = Stored<Input>> {
     options: SubscriptionOptions<Output, Result> = {},
   ): Subscription<Input, Output, Data, Result> {
     if (nameOption("name", name).includes(".")) {
-      const reason = "its name contains a dot, so it could be that of another event's subscription";
+      const reason = "its name contains a dot, which separates an event's name from a " +
+        "subscription's name. Choose a name without a dot";
       throw new TrilogError("invalid_argument", `Cannot use subscription ${name}: ${reason}`);
     }
     requireKnownOptions(options, SUBSCRIPTION_OPTIONS);

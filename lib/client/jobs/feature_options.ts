@@ -48,7 +48,13 @@ function perKeyOf(options: PerKeyOptions): PerKeySetting | null {
   requireFlag("perKey.fair", fair);
   if (rate !== null) requireFields("perKey.rate", rate, ["limit", "periodMs"]);
   const hasLimit = concurrency !== null || rate !== null;
-  if (fair === false && hasLimit) throw invalid("perKey.fair", "every limit implies fairness");
+  if (fair === false && hasLimit) {
+    throw invalid(
+      "perKey.fair",
+      "it cannot be false together with a concurrency or a rate, because every limit implies " +
+        "fairness. Omit it",
+    );
+  }
   if (fair === false) return null;
   if (!fair && !hasLimit) {
     throw invalid("perKey", "it needs fair, concurrency or rate. Pass null to remove the setting");

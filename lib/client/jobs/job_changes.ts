@@ -43,7 +43,7 @@ import { flagOption, requireKnownOptions } from "../options.ts";
 import { type RetryPeriod, withoutTimes } from "./retry_period.ts";
 import { reportedWarning, unsupportedSkipError } from "./reported_children.ts";
 import { visible } from "../../base/text/visible.ts";
-import { sentence, type Text } from "../../base/text/sentence.ts";
+import { phrase, sentence, type Text } from "../../base/text/sentence.ts";
 import { type Warn, warnOf } from "./warnings.ts";
 import { THIS_GROUP } from "../../protocol/nouns.ts";
 
@@ -180,11 +180,22 @@ export class JobChange {
       throw invalid("use option onWarning", "it is not a function");
     }
     if (options.includeMissingErrors && (isReference(jobs) || jobs.error === undefined)) {
-      throw invalid("include jobs with missing errors", "the jobs are not selected by an error");
+      throw invalid(
+        "include jobs with missing errors",
+        "the jobs are not selected by an error, " +
+          "and that option only applies to such a filter. Add the condition error, or omit the " +
+          "option",
+      );
     }
     if (!options.freeFinishedId) return;
     const freeing = "free the id of a finished job";
-    if (options.freeId === false) throw invalid(freeing, "another option says to keep the id");
+    if (options.freeId === false) {
+      throw invalid(
+        freeing,
+        "the option freeId is false, which says " +
+          "to keep the id. Omit freeId or freeFinishedId",
+      );
+    }
     if (typeof jobs === "string" || !isReference(jobs)) {
       throw invalid(freeing, "select the job by its id");
     }
@@ -262,10 +273,9 @@ export class JobChange {
       if (action !== "cancel" || givenId === null || changed === 0) continue;
       if (isRerun) {
         this.warn(
-          `The id ${visible(givenId)} has led to its rerun ${
-            formatJobAddress(position)
-          }, which is ` +
-            "now cancelled. To cancel only an original, name its address",
+          `The id ${visible(givenId)} referred to the rerun ${formatJobAddress(position)}, so ` +
+            "the rerun was cancelled. To cancel only the original job, pass its address instead " +
+            "of the id",
         );
       } else if (job?.state === "dead") {
         await this.warnAboutRerun(givenId).catch(() => this.warn(UNKNOWN_RERUN));
@@ -279,7 +289,8 @@ export class JobChange {
       if (!isRerun) continue;
       this.warn(
         `The cancelled job with the id ${visible(id)} was dead, and its rerun ` +
-          `${formatJobAddress(position)} is unfinished. Cancel the id again to stop that too`,
+          `${formatJobAddress(position)} is unfinished. Cancel the id again to cancel the rerun ` +
+          "too",
       );
     }
   }
@@ -288,7 +299,11 @@ export class JobChange {
   private async changeMatching({ query, key }: Conditions): Promise<void> {
     const { access, action, options: { includeMissingErrors, freeId } } = this;
     if (freeId && includeMissingErrors) {
-      throw invalid("free the ids of jobs with missing errors", "cancel them by state or topic");
+      throw invalid(
+        "free the ids of jobs with missing errors",
+        "the options freeId and includeMissingErrors cannot be combined. Cancel those jobs by " +
+          "state or topic",
+      );
     }
     const hasAllTimes = await this.examinePeriod(query);
     const isComplete = (key === null && await this.changePages(query, null, false)) ||
@@ -578,15 +593,16 @@ function isReference(jobs: JobReference | JobFilter): jobs is JobReference {
 
 function skippedOriginalsWarning(count: number): string {
   const [were, they] = count === 1
-    ? ["was", "it or a job with its id has"]
-    : ["were", "they or jobs with their ids have"];
-  return `${counted(count, "dead job")} ${were} not retried, because ${they} been run again. ` +
-    "Cancel such a job by its address, or retry that address to repeat its work";
+    ? ["was", "a rerun of it, or of a job with the same id, already exists"]
+    : ["were", "reruns of them, or of jobs with the same ids, already exist"];
+  return `${counted(count, "dead job")} ${were} not retried, because ${they}. Cancel such a job ` +
+    "by its address, or retry it by its address if you want its work to be done twice";
 }
 
 function notFreedError(address: string, cause: TrilogError): TrilogError {
   const action = `free the id of job ${address}, which is now finished`;
-  const advice = "Cancel it again by its id, with the option that frees the id of a finished job";
+  const flag = phrase("flag_of_option", " (--free-finished-id in a command)");
+  const advice = sentence`Call cancel({ id }, { freeFinishedId: true })${flag}`;
   const message = sentence`Cannot ${action}: ${sentenceOf(cause)}. ${advice}`;
   return new TrilogError(cause.code, message, { cause });
 }

@@ -90,8 +90,10 @@ export function resultTextOf(
   }
   if (state !== "forgotten") throw timeoutError(job, timeoutMs);
   const reason = eventOfGroup(group) === job.topic
-    ? `it is older than ${group}, or its result has expired, was evicted or was never stored`
-    : "it is finished, but its result has expired, was evicted or was never stored";
+    ? `it is older than ${group}, which therefore never received it, or its result has expired, ` +
+      "was evicted or was never stored"
+    : "it is finished, but its result has expired, was evicted or was never stored. To keep " +
+      "results longer, raise keepResultsMs";
   throw new TrilogError("forgotten", `${action}: ${reason}`);
 }
 

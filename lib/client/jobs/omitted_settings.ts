@@ -47,8 +47,9 @@ export function omissionLines(label: string, omitted: string[], wereReset: boole
   }
   if (omitted.length === 0) return [];
   return [
-    `The worker of ${label} runs with settings that its program omits: ${omitted.join(", ")}. ` +
-    "Declare them, or let the option resetOmitted reset them",
+    `The worker of ${label} runs with settings from the cluster that its program omits: ` +
+    `${omitted.join(", ")}. Declare them in your code, or set the option resetOmitted to ` +
+    "restore their defaults",
   ];
 }
 

@@ -15,7 +15,8 @@ export function reportedWarning(
   const [were, their, parents] = count === 1
     ? ["was", "its", "parent has"]
     : ["were", "their", "parents have"];
-  const reason = `${their} ${parents} been told of the death, and may have compensated for it`;
+  const reason = `${their} ${parents} already been told of the failure, and may have compensated ` +
+    "for it";
   const children = counted(count, "dead child job");
   if (isSkipped) return `${children} ${were} not ${verb}, because ${reason}`;
   return `${children} ${were} ${verb}, although ${reason}. To leave out such jobs, use ${option}`;

@@ -19,7 +19,8 @@ export function withoutTimes(filter: JobRetryFilter): [JobFilter, RetryPeriod | 
   if (given.length === 0) return [others, null];
   if ((endedSince ?? endedUntil) !== undefined && (filter.state ?? "dead") !== "dead") {
     throw invalid(
-      `a ${filter.state} job has not ended. Select it by the time at which it was added`,
+      `a ${filter.state} job has not ended, so endedSince and endedUntil cannot select it. Use ` +
+        "since and until, which select by the time at which it was added",
     );
   }
   return [others, new RetryPeriod(searchQueryOf({ since, until, endedSince, endedUntil }).filter)];

@@ -170,7 +170,8 @@ export class SqsQueue {
       if (!isRepeated || result === "done" || result === "too_long") return result;
       if (changes[at].visibilityMs === 0) return "done";
       const action = `change the visibility of a message in ${this.settings.name}`;
-      const reason = "a response was lost, and the message is no longer hidden for this receipt";
+      const reason = "a response was lost, and the message is no longer hidden for this receipt, " +
+        "so it may be delivered again";
       throw new TrilogError("outcome_unknown", `Cannot ${action}: ${reason}`);
     });
   }

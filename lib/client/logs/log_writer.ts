@@ -74,7 +74,13 @@ export class LogWriter {
       noteDropped();
       if (this.hasRoom) return append(line);
       dropped = { line, count: (dropped?.count ?? 0) + 1 };
-      if (!this.isClosed) this.warnAbout(topic, "jobs log faster than the cluster takes the lines");
+      if (!this.isClosed) {
+        this.warnAbout(
+          topic,
+          "jobs write log lines faster than the cluster " +
+            "can store them. Log less",
+        );
+      }
     });
     const output: LogOutput = {
       add: (line) => limit.add(line),

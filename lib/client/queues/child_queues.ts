@@ -32,8 +32,8 @@ export function childQueueWarnings(client: object, parent: string, handler: obje
   const variables = new Set(Array.from(source.matchAll(CHILD_CALL), ([, name]) => stemOf(name)));
   const named = queues.filter(([name]) => variables.has(stemOf(name)));
   const start = `The handler of queue ${parent} creates children`;
-  const remedy = "Declare the children's queue with client.workflow, or with steps: true. Their " +
-    "parents will fail unless some program does";
+  const remedy = "Declare the children's queue with client.workflow, or with steps: true. " +
+    "Otherwise the parent jobs will fail, unless another program has declared it that way";
   if (named.length > 0) {
     return named.filter(([, hasSteps]) => !hasSteps).map(([name]) =>
       `${start} in queue ${name}, which is declared without steps. ${remedy}`

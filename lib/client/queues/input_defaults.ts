@@ -44,8 +44,9 @@ export async function withStableDefaults<Data>(
   else {
     steps.hooks.advice.once(
       "defaults",
-      `cannot store what its validator has added to the input: ${excess}. A generated default ` +
-        "changes between its runs, so generate such a value in a step",
+      `cannot store the defaults that its validator has added to the input: ${excess}. A ` +
+        "generated default, such as a random id, would change on every replay, so generate such " +
+        "a value in a step",
     );
   }
   return data;
@@ -68,8 +69,9 @@ export function watchDefaults(
     const [path] = added.find((one, at) => !isDeepStrictEqual(one, values[at])) ?? [];
     if (path === undefined) return;
     warn(
-      `gets another value for ${visible(["data", ...path].join("."))} in each run, because its ` +
-        "validator generates it. Generate it in a step, or use a workflow, which stores it",
+      `gets another value for ${visible(["data", ...path].join("."))} on every replay, because ` +
+        "its validator generates that default. Generate it in a step, or use client.workflow, " +
+        "which stores defaults",
     );
   };
   steps.hooks.onSuspended = () => {

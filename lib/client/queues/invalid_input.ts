@@ -36,7 +36,10 @@ export class InvalidInputGrace {
       this.warnedAtMs = this.clock.monotonicMs();
       const remaining = formatDuration(Math.ceil(remainingMs / 1_000) * 1_000);
       const limit = `will be dead unless a worker accepts it within ${remaining}`;
-      this.warn(`Job ${job.address} was released, and ${limit}: ${refusal.message}`);
+      this.warn(
+        `Job ${job.address} was released back to the queue because its input is invalid, and ` +
+          `${limit}: ${refusal.message}`,
+      );
     }
     // Jobs that became due together would all go to the worker that is idle because it refuses them.
     const jitter = 1 + job.offset * GOLDEN_RATIO % 1;

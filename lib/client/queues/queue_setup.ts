@@ -296,8 +296,9 @@ export class QueueSetup {
   private warnAboutMissedEvents(): void {
     if (!this.wasGroupMissing || this.source?.from !== "latest") return;
     warnOnce(
-      `Subscription ${this.name} does not exist, and this user may not create it. It misses all ` +
-        "events until its first worker starts, or a user with the permission calls create",
+      `Subscription ${this.name} does not exist, and this user may not create it. It misses ` +
+        "all events until its first worker starts, or a user with the permission calls the " +
+        "subscription's method create",
     );
   }
 

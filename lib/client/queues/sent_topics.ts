@@ -24,8 +24,9 @@ export function warnUnlessJson(
   for (const { topic, value } of messages) {
     if (!value?.length || !isQueueDeclared(client, topic) || isJson(value)) continue;
     warnOnce(
-      `A job has sent queue ${topic} a message that is not JSON, which makes a dead job. ` +
-        "Pass the queue itself to send, instead of its name",
+      `A job has sent queue ${topic} a message that is not JSON, so the new job will fail ` +
+        "permanently. Pass the queue object to send instead of the queue's name, so that the " +
+        "value is encoded as JSON",
     );
   }
 }

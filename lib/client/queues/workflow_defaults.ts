@@ -51,6 +51,7 @@ function requireValidVersion(version: number, { workflow }: Options): void {
 }
 
 function refusal(option: string): TrilogError {
-  const reason = "a workflow cannot switch it off. Declare a queue or a subscription instead";
+  const reason = "a workflow cannot switch it off. Omit the option, or declare a plain queue or " +
+    "subscription instead";
   return new TrilogError("invalid_argument", `Cannot use option ${option}: ${reason}`);
 }

@@ -128,7 +128,8 @@ function queuesOption(given: RelayOptions["queues"]): readonly RowTarget[] {
 
 function strayError(table: string, queues: readonly string[]): TrilogError {
   const names = queues.map((name) => visible(name.slice(0, 249))).join(", ");
-  const reason = `option queues lacks ${names}. Add the queue, or correct the column queue`;
+  const reason = `the relay's option queues lacks ${names}. Add the queue to that option, or ` +
+    "correct the column queue of those rows";
   return new TrilogError("invalid_argument", `Cannot relay some rows of table ${table}: ${reason}`);
 }
 

@@ -170,7 +170,8 @@ function stopwatch(clock: Clock): () => number {
 /** Another relay may have sent and deleted the rows of an old read, and the queue may have forgotten them. */
 function requireRecentRead(ageMs: number): void {
   if (ageMs <= MAX_READ_AGE_MS) return;
-  const reason = `they were read more than ${MAX_READ_AGE_MS / 1_000} seconds ago`;
+  const reason = `they were read more than ${MAX_READ_AGE_MS / 1_000} seconds ago, so another ` +
+    "relay may have sent them meanwhile";
   throw new TrilogError("unavailable", `Cannot send the rows: ${reason}`);
 }
 

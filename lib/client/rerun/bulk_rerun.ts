@@ -38,14 +38,16 @@ const JOB_OBJECT_BYTES = 512;
 
 const CAUSES: Readonly<Record<Obstacle, string>> = {
   unfinished: "still waiting or running",
-  awaited: "whose parent waits for a retry",
-  cancelled_or_expired: "cancelled or expired, because the filter does not name that state",
-  restarted: "with restarts, whose first input would repeat all earlier runs",
+  awaited: "whose parent is waiting for a retry. Retry such jobs instead",
+  cancelled_or_expired: "in the state cancelled or expired. To include such jobs, name that " +
+    "state in the filter",
+  restarted: "with restarts (continue-as-new), because a rerun would begin with the original " +
+    "input and repeat all earlier runs",
   no_input: "without a stored input",
-  shortened_input: "with a shortened input",
+  shortened_input: "whose input was too large to be stored in full",
   same_id: "whose id already has a rerun",
   other_topic: "of a topic that the group no longer reads",
-  changed: "retried, cancelled or removed meanwhile",
+  changed: "that someone retried, cancelled or removed meanwhile",
 };
 
 /** Inclusive bounds on the times of jobs. */
@@ -97,7 +99,7 @@ export async function prepareRerun(
   }
   // A search ignores an empty text, so an unset variable would select all jobs in a state.
   if (filter.idPrefix === "" || filter.text === "") {
-    const reason = `the ${filter.text === "" ? "text" : "beginning of the id"} is empty`;
+    const reason = `the ${filter.text === "" ? "text" : "id prefix"} is empty`;
     throw new TrilogError(
       "invalid_argument",
       `Cannot run jobs again: ${reason}. Omit the condition`,

@@ -120,7 +120,8 @@ async function jobToRepeat(
   }
   const [covering] = isRepair ? earlier.covering(job) : [];
   if (covering === undefined) return job;
-  const reason = `its rerun ${formatJobAddress(newest ?? covering)} has taken its place`;
+  const reason = `it has been replaced by its rerun ${formatJobAddress(newest ?? covering)}. ` +
+    "Retry or rerun that job instead";
   throw new TrilogError("no_such_job", `Cannot run job ${formatJobAddress(job)} again: ${reason}`);
 }
 
@@ -173,7 +174,8 @@ async function addRerun(
 
 /** Names the tag, because the caller may not have chosen it. */
 export function withTagAdvice(error: TrilogError, tag: string, action: string): TrilogError {
-  const advice = `To add no job twice, repeat the call with the tag ${tag}`;
+  const advice = `Repeat the call with the tag ${tag}, which prevents a job from being added ` +
+    "twice";
   const message = sentence`Cannot ${action}: ${sentenceOf(error)}. ${advice}`;
   return new TrilogError(error.code, message, { cause: error, retryable: false });
 }

@@ -25,7 +25,7 @@ const REQUEST_TIMEOUT_MS = 5_000;
 
 const INPUT_PROBLEMS: Readonly<Record<Exclude<FoundInput, "kept">, string>> = {
   shortened: "only a part of its input is stored, because that exceeded 256 KiB",
-  omitted: "its history keeps no inputs",
+  omitted: "the queue's history is configured not to keep inputs",
   never_ran: "it never ran, and its history has no input for it",
   missing: "its input is no longer stored. Only a queue with a history keeps inputs",
 };
@@ -47,7 +47,8 @@ export async function describeForRerun(
   if (settings.debounce === null) {
     return { topics: new Set(lanes.map(({ topic }) => topic)), isWorkflow: settings.workflow };
   }
-  const reason = "it is debounced, so an old input could supersede a newer one";
+  const reason = "it is debounced, so a rerun with an old input could replace a newer job with " +
+    "the same key. Add a new job instead";
   throw new TrilogError("invalid_argument", `Cannot run jobs of ${group} again: ${reason}`);
 }
 
@@ -72,13 +73,15 @@ export function obstacleOf(
     return { reason: "unfinished", text: `it is still ${state}. Wait for its end, or cancel it` };
   }
   if (state === "dead" && childHeaderIn(headers, queue) !== null && !isReportedChild(job)) {
-    const text = "its parent waits for it, and a new job would not continue that. Retry it instead";
+    const text = "its parent is waiting for it, and would not receive the result of a rerun. " +
+      "Retry it instead";
     return { reason: "awaited", text };
   }
   if (job.restarts > 0) {
     const text =
-      "it has restarted, so a new job with its first input would repeat all its earlier " +
-      `runs. ${state === "dead" ? "Retry it, or add" : "Add"} a job with the state that it needs`;
+      "it has restarted (continue-as-new), so a rerun would begin with the original input and " +
+      `repeat all its earlier runs. ${state === "dead" ? "Retry it, or add" : "Add"} a job ` +
+      "with the state that it needs";
     return { reason: "restarted", text };
   }
   if (input !== "kept") {

@@ -17,11 +17,12 @@ import type { RerunOptions, RerunReport, StillDeadReason } from "./rerun_types.t
 const REQUEST_TIMEOUT_MS = 15_000;
 
 const CAUSES: Readonly<Record<StillDeadReason, string>> = {
-  parent: "with a parent, which no rerun continues",
+  parent: "with a parent, because a rerun does not report to that parent",
   children: "with unfinished or dead children",
-  signals: "with unconsumed signals, which no rerun gets",
+  signals: "with unconsumed signals, because a rerun does not receive them",
   dead_letter: "whose dead letter is not written yet",
-  changed: "that changed meanwhile, or that the rerun with this tag may not repeat",
+  changed: "that changed meanwhile, or that may have failed again after the rerun with this tag " +
+    "was added",
   old_server: "on a server that does not support feature level 6",
 };
 
@@ -30,8 +31,8 @@ export type RetirementReport = Required<Pick<RerunReport, "retired" | "stillDead
 export class Retirements {
   private readonly pending: (JobAddress & { partitionId: string; stamp: number })[] = [];
   private readonly kept = new JobTally<StillDeadReason>((jobs, reason) =>
-    `Did not cancel ${jobs} ${CAUSES[reason]}. ` +
-    "To keep a later repair from repeating the work, cancel by address."
+    `Did not cancel ${jobs} ${CAUSES[reason]}. Cancel each original by its address, so that a ` +
+    "later retry or rerun does not repeat the work."
   );
   private retired = 0;
 

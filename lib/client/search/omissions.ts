@@ -7,7 +7,7 @@ import type { JobSearchOmission, JobSearchOmissionKind } from "./search_types.ts
 const GAP_CAUSES: Readonly<Record<GapReason, string>> = {
   evicted: "their results were deleted before they were copied",
   disk_full: "a disk was full",
-  stalled: "the history's topic took no entries",
+  stalled: "the history's topic did not accept writes",
   restored: "it was restored from a backup",
   deleted: "a topic was deleted",
 };
@@ -46,8 +46,9 @@ export function removedJobs(group: string): JobSearchOmission {
 
 export function partialEntries(group: string): JobSearchOmission {
   const message = `Some finished jobs of ${group} could not be searched in full, because its ` +
-    "history lacks all or a part of their inputs or errors. It has neither the key nor the input " +
-    "of a job that was superseded, or purged together with very many others.";
+    "history lacks all or a part of their inputs or errors. The history does not store the key " +
+    "or the input of a job that debouncing replaced, or that was purged together with very many " +
+    "others.";
   return omission(group, "removed", message);
 }
 
@@ -65,7 +66,8 @@ export function laterHistory(group: string, toMs: number): JobSearchOmission {
 
 export function laterDeaths(group: string, sinceMs: number): JobSearchOmission {
   const message = `Jobs of ${group} that were added before ${date(sinceMs)} and died later were ` +
-    "skipped. To find them, select by the time of the end, with endedSince or ended_since.";
+    "skipped. To find them, select by the time at which they ended, with endedSince or " +
+    "ended_since.";
   return { ...omission(group, "gap", message), toMs: sinceMs };
 }
 

@@ -82,10 +82,11 @@ export function decodeCursor(
     const bytes = Uint8Array.from(characters, (character) => character.charCodeAt(0));
     decoded = cursor.decode(unpack(decompress("gzip", bytes, MAX_CURSOR_BYTES)), "cursor");
   } catch (thrown) {
-    throw refusal("after is not the value of next from an earlier page", thrown);
+    throw refusal("the option after is not the value of next from an earlier page", thrown);
   }
   if (decoded.checksum === checksumOf(group, filter)) return decoded.sources;
   throw refusal(
-    "after belongs to a search with other conditions. Pass the same ones for each page",
+    "the option after belongs to a search with other conditions. Pass the same conditions for " +
+      "each page",
   );
 }

@@ -129,7 +129,8 @@ export class LockAcquisition {
       if (toTrilogError(thrown).code !== "revision_differs") throw thrown;
       this.request = null;
     }
-    const reason = "the store answered too slowly for the lock's time to live";
+    const reason = "the store answered too slowly for the lock's time to live. Try again, or " +
+      "raise ttlMs";
     throw new TrilogError("unavailable", `Cannot take lock ${visible(name)}: ${reason}`);
   }
 

@@ -307,7 +307,11 @@ export class LocalJob {
 }
 
 function heldError({ message }: { readonly message: string }): TrilogError {
-  return new TrilogError("invalid_argument", `${message}. A worker would hold this job`);
+  return new TrilogError(
+    "invalid_argument",
+    `${message}. A worker would hold this job, and run ` +
+      "no further step until you deploy corrected code",
+  );
 }
 
 function publicMessageOf(

@@ -54,8 +54,8 @@ export class LocalLifetime {
   addEndMessages(added: readonly EndMessage[]): string | null {
     const all = [...this.endMessages, ...added];
     if (bytesOfAllSent(all.map(({ message }) => message)) > MAX_END_MESSAGES_BYTES) {
-      return "the messages that a job sends at its end have at most " +
-        `${groupedNumber(MAX_END_MESSAGES_BYTES)} bytes, and a restart keeps them`;
+      return "the clean-up messages (sendAtEnd) of a job have at most " +
+        `${groupedNumber(MAX_END_MESSAGES_BYTES)} bytes, including those from before a restart`;
     }
     this.endMessages = all;
     return null;

@@ -132,9 +132,9 @@ class Replayer {
       if (this.warnings.has(subject)) continue;
       this.warnings.set(
         subject,
-        `Job ${address} has stored ${kind === "step" ? "step" : "wait"} ${visible(name)}, which ` +
-          "this handler waives. If its outcome has decided what the job does next, keep the old " +
-          "path for the job's version instead",
+        `Job ${address} has stored ${kind === "step" ? "step" : "wait"} ${visible(name)}, ` +
+          "which this handler skips with job.waive. If the outcome of that call decided what the " +
+          "job does next, keep the old code behind a check of job.version instead",
       );
     }
   }
@@ -147,7 +147,7 @@ class Replayer {
   ): void {
     const add = (subject: string, predicate: string) =>
       this.warnings.has(subject) || this.warnings.set(subject, `Job ${address} ${predicate}`);
-    const refusal = "which a job with a version refuses";
+    const refusal = "which a workflow with a version does not allow";
     if (cursor !== undefined) {
       add(
         "cursor",
@@ -156,19 +156,21 @@ class Replayer {
     } else if (uncalled.length > 0) {
       const [{ name, kind }] = uncalled;
       const nesting = `. If the step is nested, ${refusal}, make the outer one a plain function`;
-      const renaming = "If you have renamed it, keep the old name for this job, or it runs again";
+      const renaming = "If you have renamed it, keep the old name for this job, or the step will " +
+        "run again";
       const isStep = kind === "step";
       add(
         "uncalled",
-        `has version 0, and would go on without calling ${visible(name)}. ${renaming}` +
-          (isStep ? nesting : ""),
+        "began before the workflow had a version, and would continue without calling " +
+          `${visible(name)}. ${renaming}${(isStep ? nesting : "")}`,
       );
     }
   }
 }
 
 function lowVersionError(needed: number): TrilogError {
-  const reason = `version ${needed} has run it. Release this code with a higher version than that`;
+  const reason = `version ${needed} of the workflow has already run it, and a job never returns ` +
+    "to a lower version. Deploy this code with a higher version than that";
   return new TrilogError("invalid_argument", `Cannot receive the job: ${reason}`);
 }
 

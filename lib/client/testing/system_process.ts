@@ -37,7 +37,7 @@ function serverEnvironment(): Record<string, string | undefined> {
 
 /** With `--json`, a server prints the error that ends it as JSON. */
 function reasonIn(log: string): string {
-  const line = log.trim().split("\n").at(-1) || "it has ended silently";
+  const line = log.trim().split("\n").at(-1) || "it has exited without any output";
   try {
     return JSON.parse(line).message ?? line;
   } catch {

@@ -51,7 +51,7 @@ export function writeJson(value: unknown, owner: string, options: ValueOptions =
   if (options.strictValues) throw cannotEncode(owner, reason);
   // The names of steps and the keys of objects may differ in each job.
   const subject = `${owner.replace(/ ".*/s, "")} ${loss.description}`;
-  warnOnce(subject, `The value of ${owner} changes on its way: ${reason}`);
+  warnOnce(subject, `The value of ${owner} will not arrive as it was sent: ${reason}`);
   return json;
 }
 

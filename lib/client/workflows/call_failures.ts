@@ -69,9 +69,10 @@ export class CallFailures {
   warningAbout(thrown: unknown): string | null {
     const [failure] = this.overtakenBy(thrown);
     if (failure === undefined) return null;
-    return `has ignored the PermanentError of step ${visible(failure.name)}, which followed ` +
-      `another error and may have been caught: ${asError(failure.error).message}. To make ` +
-      "the job dead at once, pass the step itself to Promise.all";
+    return `has ignored the PermanentError of step ${visible(failure.name)}, because another ` +
+      "error came first and your code may have caught this one: " +
+      `${asError(failure.error).message}. To fail the job permanently in this case, pass the ` +
+      "promise of job.step directly to Promise.all";
   }
 
   private overtakenBy(thrown: unknown): Failure[] {
@@ -87,8 +88,8 @@ export class CallFailures {
   /** The warnings of a job that is done, each as the rest of a sentence that begins with the job. */
   get warnings(): string[] {
     return this.failures.filter(({ race }) => !race.isObserved).map(({ name, error }) =>
-      `is done without step ${visible(name)}, which its handler did not await, and which has ` +
-      `failed: ${asError(error).message}`
+      `has completed although step ${visible(name)} failed, because its handler did not await ` +
+      `that step: ${asError(error).message}`
     );
   }
 }

@@ -51,8 +51,9 @@ export class CursorCalls {
       if (scopes.hasRunningSteps && scopes.caller.place !== "handler") return stored;
       this.outsideSteps.add(name);
       if (!state.version.isStrict) return stored;
-      const reason = "outside a step, it would let a replay skip stored steps. Move its loop " +
-        "into one step, or pass the position to job.restart";
+      const reason = "outside a step, a cursor could make a replay skip stored steps, so a " +
+        "workflow with a version does not allow it. Move its loop into one step, or pass the " +
+        "position to job.restart";
       throw invalidCall(action, name, reason);
     });
   }

@@ -97,8 +97,8 @@ export class FailedSteps {
   /** The warnings of a job that is done, each as the rest of a sentence that begins with the job. */
   get warnings(): string[] {
     return this.pending.filter(({ race }) => !race.isObserved).map(({ name, thrown }) =>
-      `is done without step ${visible(name)}, which its handler did not await, and which has ` +
-      `failed: ${asError(thrown).message}`
+      `has completed although step ${visible(name)} failed, because its handler did not await ` +
+      `that step: ${asError(thrown).message}`
     );
   }
 

@@ -39,7 +39,8 @@ const SHOWN_VALUE_BYTES = 1024 * 1024;
 /** The timeout allows for a change of the coordinator's leader. */
 const REQUEST_TIMEOUT_MS = 15_000;
 
-const LATE_REASON = "its wait for that signal has timed out, and refuses late ones";
+const LATE_REASON = "the job's wait for that signal has timed out, and was set to refuse late " +
+  "signals";
 
 export interface SignalToSend {
   readonly name: string;
@@ -82,7 +83,9 @@ export async function sendSignal(
   const action = `Cannot send signal ${visible(signal.name)} to job ${label}`;
   // The delayed attempt is stored if it arrives after a wait has consumed the other signal.
   if (outcome === "duplicate") {
-    const reason = "it has a signal of that name, but a delayed attempt may still be stored";
+    const reason = "a response was lost, and the job now has a signal of that name. This call " +
+      "may have stored it, or may still store a second one. Give signals an id to make them safe " +
+      "to repeat";
     throw new TrilogError("outcome_unknown", `${action}: ${reason}`);
   }
   const causes = "It was never added, or is no longer remembered";

@@ -187,7 +187,10 @@ export class MessageScopes {
   add(scope: Scope, outgoing: Outgoing, atEnd?: { readonly ifDead: boolean }): void {
     const { message } = outgoing;
     if (this.isJobDone) {
-      return this.warn(`has discarded a message to ${message.topic}, because it was done already`);
+      return this.warn(
+        `has discarded a message to ${message.topic}, because the job had already ` +
+          "completed. Await the code that sends it before the handler returns",
+      );
     }
     if (scope.state === "returned") {
       const reason = "its function has returned already. Await the code that sends the message";
@@ -233,8 +236,9 @@ export class MessageScopes {
     for (const scope of scopes) scope.countBetweenSaves = 0;
     if (count === 0) return;
     this.warn(
-      `has discarded ${counted(count, "message")} that it sent between two saves of a cursor. ` +
-        "Pass such messages to job.save, in its option messages",
+      `has discarded ${counted(count, "message")} that it sent between two calls of job.save. ` +
+        "To store such messages together with the cursor, pass them to job.save, in its option " +
+        "messages",
     );
   }
 }

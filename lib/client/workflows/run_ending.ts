@@ -32,8 +32,9 @@ export class RunEnding {
     if (!refusesState && !(uncalled.hasRequired && (isFatal || isMismatch))) return null;
     const cause = isMismatch ? this.fatalError : error;
     const reason = cause == null ? uncalled.reason : "its handler fails before it has replayed " +
-      `${uncalled.hasRequired ? visible(uncalled.first.name) : "its state"}. Release code that ` +
-      `gets that far, or cancel the job. The error is: ${asError(cause).message}`;
+      `${uncalled.hasRequired ? visible(uncalled.first.name) : "its state"}. Deploy code that ` +
+      "does not fail before that point, or cancel the job. The error is: " +
+      `${asError(cause).message}`;
     advice.held(reason);
     return reason;
   }
@@ -102,8 +103,8 @@ export class RunEnding {
     const wait = `wait ${visible(state.openWait.name)}`;
     if (state.isSuspended) {
       state.warn(
-        `is suspended, so the end of its handler during ${wait} has no effect. A race cannot ` +
-          "end a wait, so give the wait a timeout of its own",
+        `is suspended in ${wait}, so the result or error of its handler is ignored. ` +
+          "Promise.race cannot end a wait, so give the wait its own timeoutMs",
       );
     }
     if (!hasResult || (state.openWait.followsFailure && state.sentWait === null)) return;

@@ -192,8 +192,9 @@ export class RunState {
     while (this.sentWait !== null) {
       if (!await this.sentWait) continue;
       this.warn(
-        `was suspended before it called step ${visible(name)}, which now follows the wait. ` +
-          "In a branch beside a wait, await nothing but steps",
+        `was suspended before it called step ${visible(name)}, so that step will run only ` +
+          "after the wait. In code that runs in parallel with a wait, await only steps, and move " +
+          "other slow work into a step",
       );
       return never();
     }
@@ -315,7 +316,10 @@ export class RunState {
   private async storeFailure(name: string, error: StepFailure): Promise<void> {
     await this.store({ kind: "step", name, error });
     const reason = printable(`${error.name}: ${error.message}`);
-    this.warn(`goes on without step ${visible(name)}, which will not be retried: ${reason}`);
+    this.warn(
+      `continues after the failure of step ${visible(name)}, which will not be retried: ` +
+        `${reason}`,
+    );
   }
 
   traced(messages: readonly SentMessage[]): readonly SentMessage[] {

@@ -29,8 +29,9 @@ const TRACED_CALLS = 1_000;
 const LIMITER_PACKAGE =
   /[/\\](p-limit|p-queue|p-throttle|bottleneck|async-sema|async-mutex|fastq|throat)[/\\]/;
 const LIMITER_FUNCTION = /^ +at [^(\n]*(limit|semaphore|mutex|throttl)[^(\n]* \(/im;
-const LIMITER_REMEDY = "A failed step never settles, so it keeps its place in a limiter that " +
-  "jobs share. Call the limiter inside the step, as in job.step(name, () => limit(work))";
+const LIMITER_REMEDY = "The promise of a failed step never settles, so it occupies a slot for " +
+  "ever in a concurrency limiter that jobs share. Call the limiter inside the step, as in " +
+  "job.step(name, () => limit(work))";
 
 /** Returns the path of a number or a text that has become another one. A change of type is harmless. */
 function changedPath(given: unknown, accepted: unknown, path: string): string | null {
@@ -59,9 +60,9 @@ export class StepAdvice {
   suspendedAfterFailure(step: string): void {
     this.once(
       "caught step",
-      `was suspended although step ${visible(step)} had failed. It runs again after the wait, ` +
-        `even if a catch block has compensated for it. With ${this.declaration}, a step is ` +
-        "retried before its error is thrown, and does not run again afterwards",
+      `was suspended although step ${visible(step)} had failed. That step will run again after ` +
+        `the wait, even if a catch block has compensated for it. With ${this.declaration}, a ` +
+        "step is retried before its error is thrown, and does not run again afterwards",
     );
   }
 
@@ -75,16 +76,18 @@ export class StepAdvice {
     this.once(
       "id",
       `may still be in wait ${visible(name)} when its id expires, which by default is ` +
-        `${formatDuration(DEFAULT_UNIQUE_FOR_MS)} after it was added. Adding that id again then ` +
-        "starts a second job. With client.workflow, an id lasts until its job has finished",
+        `${formatDuration(DEFAULT_UNIQUE_FOR_MS)} after it was added. Adding a job with the same ` +
+        "id would then start a second job. Use client.workflow, which deduplicates an id until " +
+        "its job has finished",
     );
   }
 
   timerInRace(): void {
     this.once(
       "timer",
-      "seems to race a step with a timer, which cannot stop the step. The calls that follow the " +
-        "timer wait for the step, and are dropped if it succeeds. Put the timeout inside the step",
+      "seems to race a step with a timer, which cannot stop the step. Steps that you start " +
+        "after the timer will wait for the raced step, and will not run if it succeeds. Use the " +
+        "step's option timeoutMs instead",
     );
   }
 
@@ -93,7 +96,10 @@ export class StepAdvice {
     const { job, clock, warn } = this.host;
     if (clock.monotonicMs() - this.queue.heldAtMs < HOLD_MS) return;
     this.queue.heldAtMs = clock.monotonicMs();
-    warn(`Job ${job.address} is held, and will be tried every minute: ${printable(reason)}`);
+    warn(
+      `Job ${job.address} is held, and will be tried every minute. It does not match the ` +
+        `deployed code (a nondeterminism error): ${printable(reason)}`,
+    );
   }
 
   /** A handler usually builds its next state from `job.data`, which the validator has converted. */
@@ -102,42 +108,44 @@ export class StepAdvice {
     if (path === null) return;
     this.once(
       "converted state",
-      `restarts with a state whose validator changes ${visible(path)}. If that value comes from ` +
-        "job.data, it is converted twice. Pass it in the form that add takes",
+      `passes a state to job.restart whose validator changes ${visible(path)}. If that value ` +
+        "comes from job.data, the validator has already converted it once, so it is converted " +
+        "twice. Pass the unconverted value, as you would to queue.add",
     );
   }
 
   ignoredTimeout(step: string): void {
     this.once(
       "timeout",
-      `ignores the timeoutMs of step ${visible(step)}, because only the outermost steps of a ` +
-        "workflow have one",
+      `ignores the timeoutMs of step ${visible(step)}, because that option works only in a ` +
+        "workflow (client.workflow), and not for a step inside another step",
     );
   }
 
   replayedBeforeSave(step: string, cursor: string): void {
     this.once(
       "repeated name",
-      `has moved cursor ${visible(cursor)} right after replaying step ${visible(step)}, which ` +
-        "was stored before the cursor's first save. If a loop repeats that name, the step has run " +
-        "only once. Add the item to the name",
+      "seems to use one step name for every item of a loop, because it has moved cursor " +
+        `${visible(cursor)} right after replaying step ${visible(step)}. If so, that step ran ` +
+        "only for the first item. Give each item its own step name",
     );
   }
 
   /** Every such job warns, because the line is how an operator finds it. */
   skippedStep(step: string): void {
     this.host.warn(
-      `Job ${this.host.job.address} has gone on without calling ${visible(step)}, the last step ` +
-        "or wait that it had stored. If that was a compensation, the job may have continued work " +
-        "that it had undone, so check it. Compensate only for a StepError",
+      `Job ${this.host.job.address} has gone on without calling ${visible(step)}, the last ` +
+        "step or wait that an earlier run had stored. If that step undid earlier work (a " +
+        "compensation), the job may now have continued that work, so check its effects. In your " +
+        "handler, compensate only when you catch a StepError",
     );
   }
 
   endedWithStoredFailure(step: string): void {
     this.host.warn(
-      `Job ${this.host.job.address} has ended with the stored failure of step ${visible(step)}, ` +
-        "which no retry repeats. A rerun repeats every step, so start one only if the job has " +
-        "undone its other steps",
+      `Job ${this.host.job.address} has failed with the stored error of step ${visible(step)}, ` +
+        "which no retry repeats, so retrying the job does not help. A rerun (trilog job rerun) " +
+        "repeats every step, so start one only if the job has undone its other steps",
     );
   }
 
@@ -151,8 +159,8 @@ export class StepAdvice {
   excessRetries(step: string, retries: number): void {
     this.once(
       "excess retries",
-      `gives step ${visible(step)} only the ${retries} retries of its workflow. Raise that ` +
-        "setting to let the step have more",
+      `retries step ${visible(step)} at most ${retries} times, because a step cannot have more ` +
+        "retries than its workflow. Raise the workflow's option retries to allow more",
     );
   }
 
@@ -192,8 +200,8 @@ export class StepAdvice {
       const [name] = runningSteps();
       if (name === undefined) return;
       warn(
-        `Job ${job.address} has waited a minute for step ${visible(name)}, and cannot be ` +
-          "suspended or fail before that ends. If the step can hang, give its work a timeout",
+        `Job ${job.address} has waited a minute for step ${visible(name)}, and can neither be ` +
+          "suspended nor fail until that step ends. If the step can hang, give its work a timeout",
       );
     });
   }

@@ -44,8 +44,8 @@ export class StepCalls {
     const ended = state.checked(() => {
       const ended = state.names.claim("run step", name, "step");
       if (state.version.isStrict && state.scopes.caller.place === "step") {
-        const reason = "it is inside another step, so no replay would call it. Make the outer " +
-          "step a plain function";
+        const reason = "it is inside another step, which a workflow with a version does not " +
+          "allow, because a replay would never call it. Make the outer step a plain function";
         throw invalidCall("run step", name, reason);
       }
       if (ended !== undefined || typeof run === "function") return ended;

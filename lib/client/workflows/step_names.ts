@@ -46,10 +46,10 @@ export class StepNames {
     }
     if (this.used.has(name)) {
       const reason = this.failed.has(name)
-        ? "the handler has used this name already, for a step that has failed for good. A " +
-          "workflow retries its steps itself, so remove the retries around this one, or add the " +
-          "number of the try to its name"
-        : "the handler has used this name already. In a loop, add the item to the name";
+        ? "the handler has used this name already, for a step that has failed permanently. A " +
+          "workflow retries its steps itself, so remove your own retry loop around this step, or " +
+          "add the attempt number to its name"
+        : "the handler has used this name already. In a loop, give each item its own name";
       throw invalidCall(action, name, reason);
     }
     if (kind === "cursor") return ended;

@@ -135,24 +135,23 @@ export class UncalledSteps {
     const { name, kind } = this.first;
     const waive = `job.waive(${JSON.stringify(name)})`;
     if (version === 0) {
-      return `it may have compensated for the failure of step ${visible(name)}, but this handler ` +
-        "goes on without calling that step. Restore the call and the code that catches its " +
-        "error, ahead of any new step, and retry the job if it is dead. The step's function may " +
-        "be empty. If other jobs have stored other steps there, " +
-        `${this.host.versioned ? "" : "give the workflow a version and "}branch on ${waive}. ` +
-        "If the handler is unchanged, something that it reads outside steps has changed its path";
+      return `it may have compensated for the failure of step ${visible(name)} in an earlier ` +
+        "run, but this handler continues without calling that step. Restore the call and the " +
+        "code that catches its error, before any new step, and retry the job if it is dead. The " +
+        "step's function may be empty. If other jobs have stored different steps at that point, " +
+        `${this.host.versioned ? "" : "give the workflow a version and "}branch on ${waive}. If ` +
+        "the handler is unchanged, it depends on something outside its steps, such as the time";
     }
     if (unaccepted !== null) {
-      return `signal ${visible(unaccepted.signal)} has ended its wait ${
-        visible(unaccepted.wait)
-      }, ` +
-        "but this handler does not accept that signal there. Release code that handles it";
+      return `signal ${visible(unaccepted.signal)} has ended its wait ` +
+        `${visible(unaccepted.wait)}, but this handler does not accept that signal there. Deploy ` +
+        "code that accepts that signal in this wait";
     }
     return `it began with version ${version} and has stored ${kind === "step" ? "step" : "wait"} ` +
       `${visible(name)}, which this handler has not called before doing something new. If a ` +
-      "release has added, renamed or moved steps, raise the version, and keep the old path when " +
-      `job.version is ${version}. Call ${waive} only if that call was removed, because a renamed ` +
-      "step would run again. If the handler is unchanged, something that it reads outside steps " +
-      "has changed its path";
+      "deployment has added, renamed or moved steps, raise the workflow's version, and keep the " +
+      `old code for jobs whose job.version is ${version}. Call ${waive} only if that call was ` +
+      "removed, because a renamed step would run again. If the handler is unchanged, it depends " +
+      "on something outside its steps, such as the time";
   }
 }

@@ -55,8 +55,9 @@ export function needsUpload({ kind, value }: Pick<StepRequest, "kind" | "value">
 }
 
 export function lostValueError(name: string): TrilogError {
-  const reason = "the servers have lost it, as after an unclean recovery or a start on a copy. " +
-    "The step is not run again. To begin the job anew, rerun it";
+  const reason = "the servers have lost it, for example in an unclean recovery or because a " +
+    "server was started on a copy of its data. The step is not run again. To start the job from " +
+    "the beginning, use trilog job rerun";
   return new TrilogError("value_lost", `Cannot read the value of step ${visible(name)}: ${reason}`);
 }
 

@@ -97,15 +97,20 @@ export class WaitCalls {
     if (wait === null || !this.state.isWorkflow) return;
     void Promise.resolve().then(() => {
       if (wait.race?.isCombined || !step.hasHiddenRival) return;
-      this.reportRace(wait.name, ". If it only runs beside that race, begin the race first");
+      this.reportRace(
+        wait.name,
+        ". If the wait is not part of that race, but only runs in " +
+          "parallel with it, begin the race first",
+      );
     });
   };
 
   /** A wait begins only when no step is running, so it loses every race with one. */
   reportRace(name: string, otherRemedy = ""): void {
     const { state } = this;
-    const remedy = "which it can never win. Give the wait or the step a timeoutMs, or check for " +
-      `a signal between steps with timeoutMs: 0${otherRemedy}`;
+    const remedy = "which it can never win, because a wait begins only when no step is running. " +
+      "Give the wait or the step a timeoutMs, or check for a signal between steps with " +
+      `timeoutMs: 0${otherRemedy}`;
     if (state.version.isStrict) {
       state.noteMistake(invalidCall("begin wait", name, `it is in a race, ${remedy}`));
     } else state.advice.once("raced wait", `has wait ${visible(name)} in a race, ${remedy}`);

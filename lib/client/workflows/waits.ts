@@ -93,7 +93,8 @@ export function requireRoomForChildren(name: string, messages: readonly SentMess
   const exceeded = exceededSendLimit(messages.length, bytes);
   if (exceeded === null) return;
   const action = `Cannot create the children of ${visible(name)}`;
-  const reason = `${exceeded}. Let each child create a part of them`;
+  const reason = `${exceeded}. Create fewer children, and let each of them create a part of the ` +
+    "rest";
   throw new TrilogError("message_too_large", `${action}: ${reason}`);
 }
 

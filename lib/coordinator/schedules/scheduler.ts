@@ -135,8 +135,9 @@ export class Scheduler {
     const silence = this.silences.get(version);
     if (silence === undefined) return null;
     const until = new Date(silence.untilMs).toISOString().replace(".000", "");
-    return `Its ticks up to ${until} were sent already, so a clock was ahead or is behind now. ` +
-      "If the clocks are right, create the schedule under another name to resume it sooner";
+    return `Its ticks up to ${until} were already sent, so the clock was ahead then or is behind ` +
+      "now. If the clocks are right now, create the schedule under another name to resume it " +
+      "sooner";
   }
 
   /** Forgets the silences of changed and deleted schedules. */

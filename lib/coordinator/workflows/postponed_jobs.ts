@@ -95,9 +95,9 @@ export class PostponedJobs {
       if (!this.postponed.get(owner)?.size || this.unfinishedOf(owner).next().done) continue;
       const needed = this.lastNeeded.get(owner)!;
       if (typeof needed === "number" && needed > version) {
-        return `Some jobs of ${group} wait for a worker with version ${needed} or higher, because ` +
-          "that version has run them. After a rollback, release the corrected code with a " +
-          "higher version";
+        return `Some jobs of ${group} wait for a worker with version ${needed} or higher, ` +
+          "because that version of the workflow has already run them. After a rollback, deploy " +
+          "the corrected code with a higher version";
       }
       const missing = this.missingAbilityOf(request);
       if (missing !== null) return `Some jobs of ${group} have ${MISSING_ABILITIES[missing]}`;

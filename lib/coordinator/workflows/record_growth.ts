@@ -129,11 +129,14 @@ export class RecordGrowth {
     const { signalIds, endMessages } = lifetimeOf(record);
     if (bytesOfEndMessages(endMessages) + added.endBytes > MAX_END_MESSAGES_BYTES) {
       const limit = `at most ${groupedNumber(MAX_END_MESSAGES_BYTES)} bytes`;
-      const advice = "and a restart keeps them. Register each once";
-      return { reason: `the messages that a job sends at its end have ${limit}, ${advice}` };
+      const advice = "including those from before a restart. Register each message only once";
+      return {
+        reason: `the clean-up messages (sendAtEnd or send_at_end) of a job have ${limit}, ` +
+          `${advice}`,
+      };
     }
     const advice = request.version > 0
-      ? "Restart the job more often, or divide the work among child jobs"
+      ? "Call job.restart (continue-as-new) more often, or divide the work among child jobs"
       : "Divide the work among child jobs";
     if ((record?.steps.length ?? 0) + added.count > stepsPerJob) {
       return { reason: `a job has at most ${groupedNumber(stepsPerJob)} steps. ${advice}` };
@@ -179,7 +182,8 @@ export class RecordGrowth {
     }
     if (records.bytes >= this.limits.maxRecordsBytes) {
       round.marks?.reach("early_signal_refused");
-      return `${action}: the records of jobs have reached their limit. See trilog explain`;
+      return `${action}: the job is not waiting for it yet, and the server's memory for the ` +
+        "steps and signals of jobs is full. Send it again later, or see trilog explain";
     }
     const { signalsPerJob, signalBytesPerJob } = round.limits;
     const bytes = stored.reduce((sum, one) => sum + bytesOfSignal(one), bytesOfSignal(signal));

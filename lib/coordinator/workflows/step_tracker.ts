@@ -78,7 +78,7 @@ export const FENCED: StepResponse = {
 const WRITE_BYTES = 400;
 const BEHIND_DEFERRED: Deferral = {
   code: "unavailable",
-  reason: "an earlier step of the job is waiting for room. Try again",
+  reason: "an earlier step of the job is waiting until the server has capacity for it. Try again",
 };
 
 export function refused(code: ErrorCode, message: string): StepResponse {
@@ -148,7 +148,8 @@ export class StepTracker {
     if (group === undefined || this.limits.pressureOn(group) !== "outbox_full") return;
     if (this.limits.total(group, ({ endMessageCount }) => endMessageCount) === 0) return;
     const reason =
-      "the outbox has no room for the messages that their ends send. See trilog explain";
+      "they have clean-up messages to send, and the server's buffer for outgoing messages (the " +
+      "outbox) is full. Try again later, or see trilog explain";
     throw new TrilogError("unavailable", `Cannot cancel jobs: ${reason}`);
   }
 

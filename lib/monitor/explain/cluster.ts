@@ -91,9 +91,9 @@ const REPLICATION_ADVICE: Readonly<Record<number, string>> = {
 
 const UNRESPONSIVE_ADVICE =
   "Its process is suspended or hung, or its machine is unreachable or overloaded. End a hung " +
-  "process and restart it with its data directory, but give a busy one more processor time. " +
-  `If the machine is permanently lost, replace it ${SEE_REPLACEMENT}. ` +
-  "To resume a suspended process, run this on its machine";
+  "process and restart it with its data directory, but give a busy one more CPU time. If the " +
+  `machine is permanently lost, replace it ${SEE_REPLACEMENT}. To resume a suspended process, ` +
+  "run this on its machine";
 
 /** The maximum number of partitions that a finding lists by name. The rest are only counted. */
 const MAX_LISTED_NAMES = 4;
@@ -146,8 +146,9 @@ export function explainGrowth(evidence: Evidence): Finding[] {
     : [
       growth.awaitedDeadBrokers.length === 0
         ? "The other servers become voters when they have caught up. To wait for that"
-        : `Some partitions gain no voter without ${listed(growth.awaitedDeadBrokers)}. Bring ` +
-          "back, replace or drain each dead broker. To wait for the voters after that",
+        : "Some partitions cannot add a voting replica without " +
+          `${listed(growth.awaitedDeadBrokers)}. Bring back, replace or drain each dead broker. ` +
+          "To wait for the voters after that",
       clientCommand(status, "cluster status --wait"),
     ];
   return [{
@@ -442,9 +443,8 @@ export function explainBroker(
       text: `Broker ${id} is slow: a commit takes ${roundedDuration(commitMs ?? 0)}`,
       fact: `${id} reported this in its last heartbeat`,
       ageMs: ageMs + (lastHeartbeatMs ?? 0),
-      advice: `Check its disk and processor${
-        drain === null ? "" : ". To move its partitions elsewhere"
-      }`,
+      advice: "Check its disk and " +
+        `CPU${drain === null ? "" : ". To move its partitions elsewhere"}`,
       command: drain,
     },
   };

@@ -11,7 +11,7 @@ export const DEAD_RECORDS_WARNING_RATIO = 0.5;
 /** `label` names the group, such as `queue mail`. */
 export function deadRecordsText(label: string, ratio: number): string {
   const percent = Math.min(100, Math.floor(100 * ratio));
-  return `Dead jobs hold ${percent} % of the room that ${label} has for steps, and no new jobs ` +
+  return `Dead jobs use ${percent} % of the memory that ${label} has for steps, and no new jobs ` +
     "start when it is full";
 }
 

@@ -63,15 +63,16 @@ export const obstacleField = t.since(WORKFLOW_VERSIONS_LEVEL, t.nullable(obstacl
 
 /** Returns why a job is postponed that has the id of a cancelled one. Order rules out `force`. */
 export function replacementReason(address: string, isOrdered: boolean): string {
-  return `it starts when the cancelled job ${address}, which has its id, has finished its running ` +
+  return `it has the same id as the cancelled job ${address}, and starts when that job has ` +
+    "finished its running " +
     `steps${isOrdered ? "" : `. If a step hangs, cancel ${address} by that address with force`}`;
 }
 
 /** Returns why jobs are postponed that need a worker with some version. */
 export function postponementReason(version: number): string {
-  return `version ${version} has run it, and only workers with a lower version have asked for it. ` +
-    `Start a worker with version ${version} or higher. After a rollback, release the corrected ` +
-    "code with a higher version";
+  return `version ${version} of the workflow has already run it, and only workers with a lower ` +
+    `version have asked for it. Start a worker with version ${version} or higher. After a ` +
+    "rollback, deploy the corrected code with a higher version";
 }
 
 const shownFields = {

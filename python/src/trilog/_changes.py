@@ -72,7 +72,10 @@ class Values:
     def _check_constraints(self, received: object, kind: Any, action: str) -> None:
         """Even a strict queue only warns, because the value arrives as it was sent."""
         if (path := next(violations(kind, received), None)) is not None:
-            reason = "does not meet its Annotated constraints, which workers ignore in this type"
+            reason = (
+                "does not meet its Annotated constraints, which workers do not check for this "
+                "kind of type"
+            )
             advice = "Declare a Pydantic model to enforce them"
             _warn_once(self.queue, kind, _Change(path, reason), action, advice)
 
@@ -229,6 +232,12 @@ def _leaf_change(sent: Any, received: Any) -> _Change:
         return _Change("", "would arrive with strings as its keys. Declare the type of the keys")
     if type(sent) is not type(received):
         types = f"{type(received).__name__} instead of {type(sent).__name__}"
-        return _Change("", f"would arrive as {types}. Check its declared type, and its exclusion")
+        return _Change(
+            "",
+            (
+                f"would arrive as {types}. Check its declared type, and whether the field is "
+                "excluded from serialization"
+            ),
+        )
     reason = "would arrive changed. A validator may convert it twice, or it may be excluded"
     return _Change("", reason)

@@ -24,8 +24,9 @@ class ClusterRestoredError(TrilogError):
 
     def __init__(self, lost: str) -> None:
         reason = (
-            "this client now uses a cluster that was restored from a backup, where an earlier "
-            "address may name another job. Repeat any other call, and register again"
+            "this client has switched to a cluster that was restored from a backup, where an "
+            "earlier address may name another job. Look the job up again by its id, repeat any "
+            "other call, and register again"
         )
         super().__init__("wrong_cluster", f"Cannot continue with the earlier cluster: {reason}")
         self.lost = lost

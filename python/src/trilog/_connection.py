@@ -123,7 +123,7 @@ def _login(options: ClientOptions) -> dict[str, str]:
         return {}
     # HTTP sends the token itself, and the cluster token would let a listener act as a server.
     if not re.fullmatch("trilog-client-[0-9a-f]{64}", token.strip()):
-        reason = "the token is not the client token, which `trilog token client` prints"
+        reason = "the token is not the client token. Use the one that `trilog token client` prints"
         raise invalid("log in", reason)
     return {"authorization": f"Bearer {token.strip()}"}
 

@@ -198,7 +198,7 @@ class Definition:
                 log.warning(
                     "Subscription %s does not exist, and this user may not create it. It misses "
                     "all events until its first worker starts, or a user with the permission "
-                    "calls create",
+                    "calls the subscription's method create",
                     self.name,
                 )
         self.is_created = True
@@ -282,8 +282,9 @@ class Definition:
             lines += [f"{who} has reset an omitted setting: {text}" for text in omitted]
         elif omitted:
             lines.append(
-                f"{who} runs with settings that its program omits: {', '.join(omitted)}. "
-                "Declare them, or let the option reset_omitted reset them"
+                f"{who} runs with settings from the cluster that its program omits: "
+                f"{', '.join(omitted)}. Declare them in your code, or set the option "
+                "reset_omitted to restore their defaults"
             )
         return lines
 

@@ -81,7 +81,10 @@ class Declarations:
         if name in self._queues:
             raise invalid(f"use event {name}", "a queue has this name. Choose another one")
         if f"{name}.".startswith("sqs."):
-            reason = "the groups of SQS queues begin with sqs and a dot. Choose another name"
+            reason = (
+                "that name is reserved, because the groups of SQS queues begin with sqs and a "
+                "dot. Choose another name"
+            )
             raise invalid(f"use event {name}", reason)
         event.subscriptions = self._events.setdefault(name, _Subscriptions())
         event.events, event.queue_names = self.events, self._queues
@@ -138,7 +141,10 @@ class BaseEvent(Generic[Input]):
         require_no_version(options)
         _require_name("subscription", name)
         if "." in name:
-            reason = "its name contains a dot, so it could be that of another event's subscription"
+            reason = (
+                "its name contains a dot, which separates an event's name from a "
+                "subscription's name. Choose a name without a dot"
+            )
             raise invalid(f"use subscription {name}", reason)
         event, group, settings = self._definition, f"{self.name}.{name}", {**options}
         _require_name("subscription", group)

@@ -138,8 +138,15 @@ class _Wait:
         if not response["keeps_results"]:
             reason = f"{self._queue.label} keeps no results. Set its keep_results"
             raise TrilogError("results_not_kept", f"{action}: {reason}")
-        cause = f"older than {self._queue.name}, or" if self._queue.event else "finished, but"
-        reason = f"it is {cause} its result has expired, was evicted or was never stored"
+        cause = (
+            f"older than {self._queue.name}, which therefore never received it, or"
+            if self._queue.event
+            else "finished, but"
+        )
+        reason = (
+            f"it is {cause} its result has expired, was evicted or was never stored. To keep "
+            "results longer, raise keep_results"
+        )
         raise TrilogError("forgotten", f"{action}: {reason}")
 
     def change(self) -> Operation[JobStatus[Any] | None]:

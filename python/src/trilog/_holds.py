@@ -54,11 +54,11 @@ class RecordMatch:
         return (
             f"it began with version {self.version} and has stored "
             f"{'step' if kind == 'step' else 'wait'} {name!r}, which this handler has not called "
-            "before doing something new. If a release has added, renamed or moved steps, raise "
-            f"the version, and keep the old path when job.version is {self.version}. Call "
-            f"job.waive({name!r}) only if that call was removed, because a renamed step would run "
-            "again. If the handler is unchanged, something that it reads outside steps has "
-            "changed its path"
+            "before doing something new. If a deployment has added, renamed or moved steps, raise "
+            "the workflow's version, and keep the old code for jobs whose job.version is "
+            f"{self.version}. Call job.waive({name!r}) only if that call was removed, because a "
+            "renamed step would run again. If the handler is unchanged, it depends on something "
+            "outside its steps, such as the time"
         )
 
     def hold_instead_of(self, route: str | None, fields: Fields, *, is_last: bool) -> Hold | None:
@@ -76,7 +76,8 @@ class RecordMatch:
             return None
         error = fields["error"]
         return Hold(
-            f"its handler fails before it has replayed {repr(first[0]) if first else 'its state'}. "
-            "Release code that gets that far, or cancel the job. "
-            f"The error is: {error if isinstance(error, str) else error['message']}"
+            "its handler fails before it has replayed "
+            f"{repr(first[0]) if first else 'its state'}. Deploy code that does not fail before "
+            "that point, or cancel the job. The error is: "
+            f"{error if isinstance(error, str) else error['message']}"
         )

@@ -38,7 +38,10 @@ class InvalidInputGrace:
         remaining = self._grace - age
         if _clock.monotonic() - self._warned_at >= _WARNING_INTERVAL:
             self._warned_at = _clock.monotonic()
-            text = "Job %s was released, and will %s unless a worker accepts it within %ds: %s"
+            text = (
+                "Job %s was released back to the queue because its input is invalid, and will %s "
+                "unless a worker accepts it within %ds: %s"
+            )
             shown = "".join(one if one.isprintable() else repr(one)[1:-1] for one in refusal)
             log.warning(text, job["address"], consequence, math.ceil(remaining), shown)
         # Jobs that became due together would all go to the worker that is idle as it refuses them.

@@ -246,8 +246,8 @@ class Job(BaseJob[Input]):
         """
         if timeout is not None:
             reason = (
-                "a thread cannot be stopped. Give the step's own requests a timeout, or declare "
-                "the handler with async def"
+                "a thread cannot be stopped. Give the requests that the step makes their own "
+                "timeouts, or declare the handler with async def"
             )
             with self._steps.checked():
                 raise invalid(f"use the timeout of step {name!r} in a blocking handler", reason)

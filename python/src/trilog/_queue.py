@@ -271,7 +271,7 @@ class BaseQueue(Generic[Input, Output]):
     def _change(self, action: str, selection: Selection, **options: bool) -> Operation[int]:
         # A condition that was dropped would select more jobs than intended.
         if None in selection.values():
-            raise invalid(f"{action} jobs", "a condition is None")
+            raise invalid(f"{action} jobs", "a condition is None. Give it a value, or omit it")
         path = self._definition.group_path("jobs", action)
         if action == "cancel":
             fields = fields_of(selection, Cancellation)
@@ -401,7 +401,9 @@ class AddableQueue(BaseQueue[Input, Output]):
             group = {}
         queue.require_no_other_topic("delete", group.get("topics", []))
         if group.get("workers"):
-            reason = "stop its workers first. A dead worker counts until its lease expires"
+            reason = (
+                "stop its workers first. A dead worker counts as running until its lease expires"
+            )
             raise TrilogError("group_not_empty", f"Cannot delete queue {self.name}: {reason}")
         # If the topic remained without its group, the finished jobs could run again.
         if has_topic := (yield from topic_exists(self.name)):

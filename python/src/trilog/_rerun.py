@@ -83,9 +83,12 @@ def rerun_fields(
     """The tag is chosen here, so that a repeated request adds no job twice."""
     # A condition that was dropped would select more jobs than intended.
     if None in where.values():
-        raise invalid("run jobs again", "a condition is None")
+        raise invalid("run jobs again", "a condition is None. Give it a value, or omit it")
     if "address" in where:
-        raise invalid("run jobs again", "an address is no filter. Pass it as the first argument")
+        raise invalid(
+            "run jobs again",
+            "an address cannot be combined with a filter. Pass it as the first argument",
+        )
     named = {name: value for name, value in (("address", job), ("id", id)) if value is not None}
     return {**named, **filter_fields(where), "tag": uuid.uuid4().hex[:12] if tag is None else tag}
 

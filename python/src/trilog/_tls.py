@@ -49,4 +49,4 @@ class TlsContexts:
                 self._path = os.path.abspath(path)
             ssl.create_default_context(cafile=self._path, cadata=self._text)
         except OSError as error:
-            raise invalid("use option tls_ca", f"{path} is no certificate: {error}") from error
+            raise invalid("use option tls_ca", f"{path} is not a certificate: {error}") from error

@@ -65,5 +65,8 @@ def unsupported(name: str, error: TrilogError) -> TrilogError | None:
 
 
 def _refusal(option: str) -> TrilogError:
-    reason = "a workflow cannot switch it off. Declare a queue or a subscription instead"
+    reason = (
+        "a workflow cannot switch it off. Omit the option, or declare a plain queue or "
+        "subscription instead"
+    )
     return invalid(f"use option {option}", reason)

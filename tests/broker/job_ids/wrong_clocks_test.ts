@@ -235,6 +235,6 @@ Deno.test("clocks: a schedule whose ticks were all sent early is reported", asyn
   assertEquals(await findingsOf(cluster), []);
   restart(server, -HOUR_MS / 12);
   await cluster.run(85_000);
-  assertMatch((await cluster.settle(schedules.get("n")))!.problem!, /were sent already/);
+  assertMatch((await cluster.settle(schedules.get("n")))!.problem!, /were already sent/);
   assertMatch(String(await findingsOf(cluster)), /^trouble: Schedule n of topic mail has not/);
 });

@@ -177,7 +177,7 @@ Deno.test("a relay that was paused for longer than ids last does not send what i
     resumed.resolve();
     await paused.flush();
     assertEquals([await box.values("mail"), box.left()], [["1", "2"], []]);
-    assertMatch(box.errors[0], /more than 30 seconds ago\. The relay will try again/);
+    assertMatch(box.errors[0], /more than 30 seconds ago, .* The relay will try again/);
     await paused.stop();
   }));
 

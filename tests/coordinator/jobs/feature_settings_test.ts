@@ -85,8 +85,8 @@ Deno.test("unsupported combinations are refused with their reasons, and create n
   const cases: [object, string, string?][] = [
     [{ perKey, ordered: true, history: true }, "an ordered group"],
     [{ perKey, debounce }, "a debounced group runs"],
-    [{ perKey }, "receivers of SQS", "sqs.mail"],
-    [{ debounce }, "receivers of SQS", "sqs.mail"],
+    [{ perKey }, "an SQS queue", "sqs.mail"],
+    [{ debounce }, "an SQS queue", "sqs.mail"],
     [{ perKey: { rate: { limit: 1, periodMs: 3_600_001 } } }, "at most 1h"],
     [{ debounce, ordered: false }, "a debounced group is ordered"],
     [{ debounce: { quietMs: 1_000, longestMs: 999 } }, "shorter than the quiet time"],

@@ -84,8 +84,9 @@ Deno.test("a worker names the settings that it omits, and resets them at an earl
   const world = await World.start(1, ONE_SERVER, THIRD_LEVEL);
   await deploy(world, { retries: 1, timeoutMs: 5_000, ordered: true });
   assertEquals(await deploy(world, { retries: 2 }), [
-    "The worker of queue mail runs with settings that its program omits: timeout 5s, ordered. " +
-    "Declare them, or let the option resetOmitted reset them",
+    "The worker of queue mail runs with settings from the cluster that its program omits: " +
+    "timeout 5s, ordered. Declare them in your code, or set the option resetOmitted to restore " +
+    "their defaults",
   ]);
   await deploy(world, { resetOmitted: true });
   assertEquals(await deploy(world, {}), []);

@@ -291,7 +291,7 @@ Deno.test("scheduler: after a correction, the skipped ticks are sent, and none t
   restart(world, 0);
   await world.lead(8);
   assertEquals(world.ticks, [10, 50, 60, 70, 40]);
-  assertMatch(world.problem!, /up to 2027-01-01T01:10:00Z were sent already/);
+  assertMatch(world.problem!, /up to 2027-01-01T01:10:00Z were already sent/);
   await world.lead(30);
   assertEquals([world.ticks, world.problem], [[10, 50, 60, 70, 40, 80], null]);
 });

@@ -48,7 +48,7 @@ for (const [names, seed] of [[["a"], 1], ...FOUR_QUEUES]) {
     await add(12 / names.length, "dies");
     assertEquals(await codes(), names.map(() => "dead_records_large"));
     assertEquals(lines.length, names.length);
-    assertMatch(lines[0], /hold 5\d % of the room that queue (\w) .* job cancel \1 --state dead/);
+    assertMatch(lines[0], /use 5\d % of the memory that queue (\w) .* job cancel \1 --state dead/);
   });
 }
 
@@ -59,7 +59,7 @@ Deno.test("the status warns and stays healthy, and a dead-letter topic ends the 
   const contacts = await cluster.settle(readContacts(status, client.askServer.bind(client)));
   const lines = statusLines(status, false, Infinity, null, contacts);
   assert(lines[0].startsWith("HEALTHY"));
-  assertMatch(lines.join("\n"), /WARNING: Dead jobs hold .* queue a [^]*job cancel a/);
+  assertMatch(lines.join("\n"), /WARNING: Dead jobs use .* queue a [^]*job cancel a/);
   assertEquals(statusObject(status, false, null, contacts).warnings[0].code, "dead_records_large");
   await cluster.settle(client.createTopic("a.dead"));
   await cluster.settle(queue.configure({ deadLetters: "a.dead", keepDeadMs: 1_000 }));

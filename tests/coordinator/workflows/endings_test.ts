@@ -108,7 +108,7 @@ Deno.test("a job that is done warns only about the failed steps that it has not 
       await wait(100);
       await (async () => await awaited)().catch(() => {});
     });
-    assertMatch(printed.join("\n"), /^.* is done without step "forgotten".*: busy$/);
+    assertMatch(printed.join("\n"), /^.* has completed although step "forgotten".*: busy$/);
   }));
 
 Deno.test("a cancellation leaves no unhandled rejection in functions that are awaited later", () =>

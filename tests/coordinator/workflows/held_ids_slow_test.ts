@@ -81,7 +81,7 @@ Deno.test("a dead job stays, and holds its id, while the coordinator cannot read
     const isNew = await app.isNew("a");
     isStalled = false;
     assertEquals(isNew, false);
-    assertStringIncludes(outcome, "repeat the call with the tag fix");
+    assertStringIncludes(outcome, "Repeat the call with the tag fix");
     const { added, retired } = await rerun();
     await wait(3 * LIFETIME_MS);
     assertEquals([added, retired, await app.isNew("a")], [0, 1, false]);

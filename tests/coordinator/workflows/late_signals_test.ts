@@ -12,7 +12,7 @@ import { leaderOf } from "./backup_world.ts";
 import { QUIET, releaseScenario } from "./releases.ts";
 
 const ITEMS = { signals: ["item"], timeoutMs: 5_000, refuseLate: true };
-const LATE = ["job_finished", "its wait for that signal has timed out"] as const;
+const LATE = ["job_finished", "wait for that signal has timed out"] as const;
 
 async function collect(job, prefix = "item", options = ITEMS) {
   const items = [];

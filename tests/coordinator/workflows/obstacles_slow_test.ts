@@ -92,7 +92,7 @@ Deno.test("explain says that a dead job may refuse retries, if it has steps", ()
     });
     await reaches(await orders.add(1), "dead");
     const { advice } = (await findingsOf(client)).find(({ code }) => code === "jobs_died");
-    assertStringIncludes(advice, "ifDead refuses retries");
+    assertStringIncludes(advice, "(ifDead) cannot be retried");
   }));
 
 for (const history of [undefined, true]) {

@@ -119,8 +119,9 @@ Deno.test("a worker warns about each message and step that it leaves behind", ()
     const handlers = {
       'discarded 1 message of step "forgotten"': (job) =>
         void job.step("forgotten", ({ send }) => send("rows", 1) ?? wait(6_000)),
-      "because it was done already": (job) => void wait(100).then(() => job.send("rows", 2)),
-      "discarded 1 message that it sent between two saves": (job) =>
+      "because the job had already completed": (job) =>
+        void wait(100).then(() => job.send("rows", 2)),
+      "discarded 1 message that it sent between two calls": (job) =>
         job.step("import", async () => {
           if (job.saved("page")) return;
           job.send("rows", 3);
@@ -130,7 +131,7 @@ Deno.test("a worker warns about each message and step that it leaves behind", ()
       'suspended before it called step "late"': (job) =>
         Promise.all([wait(500).then(() => job.step("late", () => 1)), job.sleep("nap", 1_000)])
           .then(() => {}),
-      "A race cannot end a wait": (job) =>
+      "Promise.race cannot end a wait": (job) =>
         Promise.race([job.sleep("nap", 1_000), wait(500).then(() => {})]),
       'although step "ask" had failed': (job) =>
         Promise.allSettled([job.sleep("nap", 1_000), job.step("ask", () => Promise.reject(1))])

@@ -73,7 +73,7 @@ Deno.test("in a workflow, a rerun by address that is repeated adds no second job
     app.release.isBad = false;
     const rerun = await app.orders.rerun(address, { tag: "fix" });
     const isRefused = () =>
-      failure(app.orders.rerun(address), "no_such_job", `${rerun.address} has taken its place`);
+      failure(app.orders.rerun(address), "no_such_job", `replaced by its rerun ${rerun.address}`);
     await isRefused();
     assertEquals((await app.orders.rerun(address, { tag: "fix" })).address, rerun.address);
     await rerun.signal("rated").then(() => rerun.result());
@@ -155,9 +155,9 @@ Deno.test("a cancellation by id names the rerun that it leaves, and the one that
     app.release.isBad = false;
     await app.orders.rerun(DEAD);
     for (const _ of ["original", "rerun"]) assertEquals(await app.orders.cancel({ id: "a" }), 1);
-    const warnings = printed.filter((line) => line.includes("its rerun"));
+    const warnings = printed.filter((line) => /(its|the) rerun/.test(line));
     assertMatch(warnings[0], /was dead, and its rerun orders\/0\/1 is unfinished/);
-    assertMatch(warnings[1], /has led to its rerun orders\/0\/1, which is now cancelled/);
+    assertMatch(warnings[1], /referred to the rerun orders\/0\/1, so the rerun was cancelled/);
   }));
 
 Deno.test("the commands on jobs name earlier failures, delayed jobs and the flag for errors", () =>

@@ -201,7 +201,7 @@ Deno.test("at the limit, early signals are refused, running jobs store their ste
     }, ONE_AT_A_TIME);
     await wait(3_000);
     for (const job of others) assertEquals((await job.timeline()).steps.length, 6);
-    await failure(waiting.signal("later", 1), "storage_full", "See trilog explain");
+    await failure(waiting.signal("later", 1), "storage_full", "see trilog explain");
     assertEquals([await waiting.signal("go", 2), await waiting.result()], [true, 2]);
     const { fact, command } = (await findings()).find(({ code }) => code === "job_records_full");
     assertMatch(fact, /used 13\d% of .* dead jobs hold 13\d ?KiB/);

@@ -4,7 +4,7 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { PermanentError } from "../../../lib/client/mod.ts";
 import { smallScenario } from "../jobs/results/scenario.ts";
 
-const REFUSAL = /^Cannot continue the job: .* step "check", .* Restore the call/;
+const REFUSAL = /^Cannot continue the job: .* step "check" .* Restore the call/;
 const fail = (error) => Promise.reject(error);
 const bug = () => fail(new PermanentError("a bug"));
 const check = (_job, step) => step("check", bug);

@@ -206,7 +206,10 @@ Deno.test("a replay warns once about each stored step that is waived and not cal
     });
     assertEquals(jobs.map(({ outcome }) => outcome), ["continues", "continues"]);
     assertEquals(warnings.length, 2);
-    assertMatch(warnings.join("\n"), /stored step .?refund.*waives.*\n.*stored wait .?go.*waives/);
+    assertMatch(
+      warnings.join("\n"),
+      /stored step .?refund.*job\.waive.*\n.*stored wait .?go.*job\.waive/,
+    );
   }));
 
 Deno.test("below feature level 8, versions and signal ids are refused", () =>

@@ -178,7 +178,7 @@ Deno.test("a failure that a workflow catches is logged once", async () => {
     await job.sleep("cooling off", 5);
   };
   await runJob(client.workflow("orders", QUICK), handler, 1).finally(() => console.error = error);
-  assertEquals(lines.map((line) => line.replace(/.* goes on/, "")), [
-    ' without step "ship", which will not be retried: TypeError: a bug',
+  assertEquals(lines.map((line) => line.replace(/.* continues/, "")), [
+    ' after the failure of step "ship", which will not be retried: TypeError: a bug',
   ]);
 });

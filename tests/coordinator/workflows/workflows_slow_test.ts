@@ -259,7 +259,7 @@ Deno.test("a queue warns once about a caught step, a wait beyond an id's life, a
         await reaches(wait, await queue.add(ms, { id: `id ${at}` }), "suspended");
       }
     }
-    const advice = printed.filter((line) => !/safe\/0\/\d goes on without step/.test(line));
+    const advice = printed.filter((line) => !/safe\/0\/\d continues after the failure/.test(line));
     assertEquals(advice.length, 3, printed.join("\n"));
     assertMatch(advice[0], /plain\/0\/0 ignores the retries of step "ship".*client\.workflow/);
     assertMatch(advice[1], /plain\/0\/0 was suspended although step "ship".*client\.workflow/);

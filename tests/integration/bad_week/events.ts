@@ -60,7 +60,7 @@ async function surge({ harness, machines, shop, operator, afterwards }) {
   const overload = (await operator.explain()).find(({ code }) => code === "server_overloaded");
   assert(!quota.exited, "the servers are throttled");
   if (overload) {
-    await operator.perform(overload.advice.says("Raise its processor limit"), removeLimit);
+    await operator.perform(overload.advice.says("Raise its CPU limit"), removeLimit);
   }
   const orders = seconds * ordersPerSecond;
   return `${
@@ -97,7 +97,7 @@ async function badRelease({ shop, operator }) {
   // A job in which version 2 has stored a step never goes to a worker of version 1.
   const postponed = await operator.diagnose(["jobs_need_higher_version"], "orders");
   await operator.perform(
-    postponed.says("release the corrected code"),
+    postponed.says("deploy the corrected code"),
     () => shop.deploy("good", 3),
   );
   return `${counts[0].dead} orders and ${counts[1].dead} parcels die`;

@@ -142,7 +142,7 @@ async function releaseAndRollback(team: Team): Promise<void> {
   );
 
   // Release 2 would ship the refunded order, and bill the renamed payment again.
-  assertStringIncludes(await team.replay(2) ?? "", "version 3 has run it");
+  assertStringIncludes(await team.replay(2) ?? "", "version 3 of the workflow has already run it");
   await team.deploy(2);
   for (const words of ["orders mid settled", "plans mid renew", "agents new prompt"]) {
     const [workflow, id, name] = words.split(" ");

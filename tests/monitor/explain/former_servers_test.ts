@@ -74,7 +74,7 @@ Deno.test("an only voter that waits for a dead broker is not told that waiting i
   const placement = { replicas: ["r-s4", "r-s5", "r-s1"], voters: ["r-s4"], epoch: 2 };
   const findings = explainCluster(evidenceOf(recovered(["s4", "s1", "s2", "s3"], placement)));
   const withCode = (wanted) => findings.find(({ code }) => code === wanted);
-  assertMatch(withCode("cluster_growing").advice, /gain no voter without s5/);
+  assertMatch(withCode("cluster_growing").advice, /cannot add a voting replica without s5/);
   assertNotMatch(withCode("replicas_not_raised").text, /may fail/);
 });
 

@@ -142,7 +142,7 @@ Deno.test("the partitions of a topic share one finding about a missing group or 
   const unclaimed = [10, 60_000].map((oldestMs) => ({ ...HEALTHY, messages: 3, oldestMs }))
     .map(({ server, topic, messages, oldestMs }) => ({ server, topic, messages, oldestMs }));
   assertEquals(problems({ unclaimed }), [
-    "trouble: No group has started on 6 jobs in logs, which keeps its messages until they are done",
+    "trouble: No queue or subscription reads the 6 jobs in logs, which keeps its messages until they are done",
   ]);
   assertEquals(problems({ unclaimed: unclaimed.slice(0, 1) }), []);
   const retention = [0.49, 0.5, 0.8].map((ratio) => ({

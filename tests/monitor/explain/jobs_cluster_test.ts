@@ -120,7 +120,10 @@ Deno.test("jobs without a group, and then without a worker, are reported until t
   await world.produce("jobs", "a", "b", "c");
   assertEquals(await texts(world), []);
   await world.cluster.run(61_000);
-  assertStringIncludes((await texts(world)).join(), "No group has started on 3 jobs in jobs");
+  assertStringIncludes(
+    (await texts(world)).join(),
+    "No queue or subscription reads the 3 jobs in jobs",
+  );
 
   await runJob(world, "done");
   await killCoordinator(world);

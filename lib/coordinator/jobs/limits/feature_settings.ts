@@ -52,7 +52,7 @@ export function featureConflict(
 ): Text | null {
   const { perKey, debounce, history } = settings;
   if ((perKey || debounce) && group.startsWith(SQS_GROUP_PREFIX)) {
-    return "the receivers of SQS would ignore debouncing and the limits for each key";
+    return "an SQS queue supports neither debouncing nor limits for each key";
   }
   if (perKey && debounce) {
     return joined([
@@ -88,10 +88,8 @@ function perKeyConflict({ perKey, ordered }: WorkSettings): Text | null {
   if (rate.limit === 0) return "the rate for each key must allow at least 1 job";
   if (rate.periodMs === 0) return "the period of a rate must be longer than 0";
   if (rate.periodMs <= MAX_KEY_RATE_PERIOD_MS) return null;
-  return `the period of the rate for each key is at most ${
-    formatDuration(MAX_KEY_RATE_PERIOD_MS)
-  }` +
-    ", because the counters start again after a failover";
+  return "the period of the rate for each key is at most " +
+    `${formatDuration(MAX_KEY_RATE_PERIOD_MS)}, because its counters are reset after a failover`;
 }
 
 function debounceConflict({ debounce, ordered }: WorkSettings): Text | null {
@@ -102,7 +100,7 @@ function debounceConflict({ debounce, ordered }: WorkSettings): Text | null {
   }
   if (debounce.longestMs >= debounce.quietMs) return null;
   const quiet = formatDuration(debounce.quietMs);
-  return `the longest wait is shorter than the quiet time, which is ${quiet}`;
+  return `the longest wait of debouncing is shorter than the quiet time, which is ${quiet}`;
 }
 
 function historyConflict(settings: WorkSettings, topics: readonly string[]): Text | null {
@@ -110,7 +108,9 @@ function historyConflict(settings: WorkSettings, topics: readonly string[]): Tex
   const own = topicsOfHistory(history);
   const consumed = own.find((topic) => topics.includes(topic));
   if (consumed !== undefined) {
-    return sentence`it would consume ${topicNoun(consumed)} of its own history, and so never end`;
+    return sentence`it would consume ${
+      topicNoun(consumed)
+    } of its own history, so each finished job would add another one`;
   }
   if (own[0] === own[1]) return "the entries and the log lines of a history need separate topics";
   const shared = own.find((topic) => topic === deadLetters || topic === outcomes);

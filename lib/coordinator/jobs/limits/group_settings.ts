@@ -53,7 +53,7 @@ export function configuredSettings(
     throw refusal(`it would consume its own dead-letter topic ${merged.deadLetters}, ${reason}`);
   }
   if (limits.earlyDelivery && group.startsWith(SQS_GROUP_PREFIX)) {
-    throw refusal("the receivers of SQS cannot take early deliveries");
+    throw refusal("an SQS queue does not support early delivery");
   }
   const withSteps = withStepSettings(request, topics, refusal, {
     ...merged,
@@ -88,13 +88,16 @@ function withStepSettings(
   const outcomes = (limits.outcomes ?? (steps ? settings.outcomes : null)) || null;
   if (!steps && outcomes !== null) throw refusal("a topic of outcomes needs the setting steps too");
   if (!steps) return { ...settings, steps, outcomes, workflow };
-  if (group.startsWith(SQS_GROUP_PREFIX)) throw refusal("the receivers of SQS would ignore steps");
+  if (group.startsWith(SQS_GROUP_PREFIX)) throw refusal("an SQS queue does not support steps");
   if (outcomes !== null && topics.includes(outcomes)) {
-    throw refusal(`it would consume its own topic of outcomes ${outcomes}, and so never end`);
+    throw refusal(
+      `it would consume its own topic of outcomes ${outcomes}, so each finished job ` +
+        "would add another one. Choose another topic",
+    );
   }
   if (limits.keepResultsMs === 0) {
     throw refusal(
-      sentence`a ${THIS_GROUP} with steps must keep results, because it finds its jobs' ids there`,
+      sentence`a ${THIS_GROUP} with steps must keep results, because they hold the ids of its jobs`,
     );
   }
   const keepResultsMs = settings.keepResultsMs || STEP_RESULTS_MS;

@@ -41,7 +41,11 @@ export function applyOrAdvise(
   const flags = subsetsOf(Object.keys(REMOVALS)).find(helps);
   if (flags === undefined) throw outcome;
   const command = `trilog group set ${argumentWord(group)} ${flags.join(" ")}`;
-  throw withMessage(outcome, `${outcome.message}. To remove what is in the way, run ${command}`);
+  throw withMessage(
+    outcome,
+    `${outcome.message}. To remove the conflicting settings, run ` +
+      `${command}`,
+  );
 }
 
 function attempt(apply: () => WorkSettings): WorkSettings | TrilogError {

@@ -70,7 +70,7 @@ function requireScannedReruns(group: GroupCall, jobs: readonly DeadJob[]): void 
     const owner = context.group.sharePartitions.get(job.partitionId);
     if (owner === undefined || outcomeUnlessDead(group.partition.machine, owner, job)) continue;
     if (rerunOf(context, owner.number, job.offset) !== null) continue;
-    const reason = `the coordinator of ${group.name} has not read those reruns yet`;
+    const reason = `the coordinator of ${group.name} has not read those reruns yet. Try again`;
     throw new TrilogError("unavailable", `Cannot cancel the originals of reruns: ${reason}`);
   }
 }

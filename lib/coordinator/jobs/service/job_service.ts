@@ -304,7 +304,8 @@ async function changeJobs(group: GroupCall, request: RequestOf<typeof changeJobs
   const addsOutcomes = cancelsMany && stored?.settings.outcomes;
   if (addsOutcomes && coordinator.steps.limits.pressureOn(stored) === "outbox_full") {
     const reason = joined([
-      "the outbox has no room for their outcomes until it has sent earlier ones to",
+      "the server's buffer for outgoing messages (the outbox) is full until it has sent " +
+      "earlier outcomes to",
       sentence`${topicNoun(stored.settings.outcomes)}. See trilog explain`,
     ], " ");
     throw refusal("unavailable", reason);

@@ -157,7 +157,8 @@ export function savesClaims({ machine, replica }: CoordinatorPartition, group: s
  */
 export function refuseOlderBackup(machine: GroupMachine, group: string): void {
   if (!hasSteps(machine, group)) return;
-  const reason = "they have steps, which this release would omit. Use the release of the servers";
+  const reason = "they have steps, which this release would omit. Use the same version of trilog " +
+    "as the servers";
   throw new TrilogError("invalid_argument", `Cannot read the jobs of ${group}: ${reason}`, {
     subcode: "group_has_steps",
   });

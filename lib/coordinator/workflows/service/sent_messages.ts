@@ -244,7 +244,7 @@ function problemOfGroup(
   if (!isUnderKey || !settings.ordered || children.every(({ key }) => key === null)) return null;
   return joined([
     sentence`a job of an ordered ${THIS_GROUP} keeps its key while it waits, so a child with a key`,
-    sentence`in the ordered ${groupNoun(group)} could wait for it in turn.`,
+    sentence`in the ordered ${groupNoun(group)} could deadlock with its parent.`,
     "Create the children without keys",
   ], " ");
 }

@@ -97,8 +97,8 @@ export function serveStepBackups(options: JobServiceOptions): void {
 function requireNoStoredFailure({ records }: ViewPage): void {
   if (!records.some(({ record }) => record.steps.some(({ error }) => error !== null))) return;
   const reason =
-    "an unfinished job has a failed step, which this release would save as a success. " +
-    "Use the release of the servers";
+    "an unfinished job has a failed step, which this release would save as a success. Use the " +
+    "same version of trilog as the servers";
   throw new TrilogError("invalid_argument", `Cannot back up the jobs with steps: ${reason}`);
 }
 
@@ -108,22 +108,22 @@ function requireNoVersions({ records }: ViewPage): void {
     lifetime !== null && (lifetime.highestVersion > 0 || lifetime.signalIds.length > 0);
   if (!records.some(isAffected)) return;
   const reason = "an unfinished job has a version or signal ids, which this release would omit. " +
-    "Use the release of the servers";
+    "Use the same version of trilog as the servers";
   throw new TrilogError("invalid_argument", `Cannot back up the jobs with steps: ${reason}`);
 }
 
 /** An open wait may lose its option, because the handler repeats the wait before it can time out. */
 function requireNoRefusal({ records }: ViewPage): void {
   if (!records.some(({ record }) => record.steps.some(isRefusing))) return;
-  const reason = "an unfinished job refuses late signals, which this release would omit. " +
-    "Use the release of the servers";
+  const reason = "an unfinished job refuses late signals, which this release would omit. Use the " +
+    "same version of trilog as the servers";
   throw new TrilogError("invalid_argument", `Cannot back up the jobs with steps: ${reason}`);
 }
 
 function requireNoLargeValue({ records }: ViewPage): void {
   if (records.every(({ references }) => references === null)) return;
-  const reason = "an unfinished job has large values, which this release would omit. " +
-    "Use the release of the servers";
+  const reason = "an unfinished job has large values, which this release would omit. Use the " +
+    "same version of trilog as the servers";
   throw new TrilogError("invalid_argument", `Cannot back up the jobs with steps: ${reason}`);
 }
 

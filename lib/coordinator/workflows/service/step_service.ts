@@ -257,11 +257,14 @@ function normalized(request: StepRequest, name: string, action: string): StepReq
   const problem = signals.map(problemOfStepName).find((one) => one !== null);
   if (problem !== undefined) throw invalid(`a signal is invalid, because ${problem}`);
   if (messages.some(({ childGroup }) => (childGroup !== null) !== (kind === "children"))) {
-    throw invalid(sentence`a child needs a ${THIS_GROUP}, and no other message has one`);
+    throw invalid(sentence`each child must name a ${THIS_GROUP}, and other messages must not`);
   }
   const sendsWithSave = kind === "cursor" && request.sendsWithSave;
   if (sendsWithSave && request.sequence === 0) {
-    throw invalid("a save with messages needs a sequence, or its repetition would send them again");
+    throw invalid(
+      "a save with messages needs a sequence number, so that a repeated request does " +
+        "not send them twice",
+    );
   }
   const error = kind === "step" && request.error ? clippedStepError(request.error) : null;
   const isSuccess = kind === "step" && error === null;

@@ -138,7 +138,7 @@ export class ValueTracker implements Collaborator {
     await Promise.all(parents.map((record) => this.moves.start(record)));
     const { failure } = this.moves;
     if (failure === null) return;
-    const message = `Cannot make room for the outcomes of children: ${failure.message}`;
+    const message = `Cannot free memory for the outcomes of children: ${failure.message}`;
     throw new TrilogError("unavailable", message, { cause: failure });
   }
 

@@ -44,7 +44,7 @@ export const CLUSTER_FINDINGS = {
       severity: "warning",
       summary: "Commits on {{ $labels.server }} are slow",
       description: `More than 1 % of a server's writes take over ${SLOW_COMMIT_SECONDS} s. Check ` +
-        "its disk (`trilog_disk_sync_seconds`), its processor and the network.",
+        "its disk (`trilog_disk_sync_seconds`), its CPU and the network.",
     },
   },
   link_broken: {

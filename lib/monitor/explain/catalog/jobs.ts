@@ -267,7 +267,8 @@ export const JOB_FINDINGS = {
   },
   jobs_lines_full: {
     level: "warning",
-    meaning: "The lines of a queue with `perKey` are full, so some jobs wait in offset order.",
+    meaning: "A queue with `perKey` has too many waiting jobs to track them all by key, so some " +
+      "wait without fair turns.",
     label: "lines full",
   },
   results_evicted: {

@@ -141,7 +141,7 @@ export const RESOURCE_FINDINGS = {
   server_overloaded: {
     level: "suspect",
     meaning:
-      `A server is short of processor time: its event loop is over ${limits.overloadedLoopMs} ms late.`,
+      `A server is short of CPU time: its event loop is over ${limits.overloadedLoopMs} ms late.`,
     alert: {
       name: "TrilogServerIsOverloaded",
       expression: [
@@ -151,9 +151,9 @@ export const RESOURCE_FINDINGS = {
       ],
       duration: "5m",
       severity: "warning",
-      summary: "Server {{ $labels.server }} is short of processor time",
-      description: "A server answers slowly, and may refuse new messages. Raise its processor " +
-        "limit, stop other programs on its machine, or send less. A restart does not help.",
+      summary: "Server {{ $labels.server }} is short of CPU time",
+      description: "A server answers slowly, and may refuse new messages. Raise its CPU limit, " +
+        "stop other programs on its machine, or send less. A restart does not help.",
     },
   },
   memory_nearly_full: {

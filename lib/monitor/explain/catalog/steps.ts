@@ -16,7 +16,7 @@ const FREE_RECORDS = "Cancel dead or suspended jobs that are no longer needed, o
 export const STEP_FINDINGS = {
   dead_records_large: {
     level: "warning",
-    meaning: `Dead jobs hold ${100 * DEAD_RECORDS_WARNING_RATIO} % of a queue's room for steps.`,
+    meaning: `Dead jobs use ${100 * DEAD_RECORDS_WARNING_RATIO} % of a queue's memory for steps.`,
     threshold: DEAD_RECORDS_WARNING_RATIO,
     label: "dead jobs fill memory",
     alert: {
@@ -28,8 +28,9 @@ export const STEP_FINDINGS = {
       severity: "warning",
       summary: "The steps of dead jobs will stop queue {{ $labels.group }}",
       description:
-        "Dead jobs keep their steps, and no new jobs start when those fill their room. " +
-        "Retry or cancel them, or give the queue a dead-letter topic and a short `--keep-dead`.",
+        "Dead jobs keep their steps, and no new jobs start when those fill the queue's memory " +
+        "for steps. Retry or cancel them, or give the queue a dead-letter topic and a short " +
+        "`--keep-dead`.",
     },
   },
   job_records_large: {
@@ -122,8 +123,8 @@ export const STEP_FINDINGS = {
       severity: "warning",
       summary: "Jobs of workflow {{ $labels.group }} wait for a worker with version " +
         "{{ $labels.needed_version }}",
-      description: "No job goes to a lower version than has run it. After a rollback, release " +
-        "the corrected code with a higher version.",
+      description: "A job never goes to a worker whose version is lower than one that has " +
+        "already run it. After a rollback, deploy the corrected code with a higher version.",
     },
   },
   jobs_await_cancelled: {

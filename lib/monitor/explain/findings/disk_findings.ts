@@ -18,17 +18,17 @@ const GROWTH_ADVICE =
   "More servers would share the partitions (see docs/operations/grow.md#add-a-server). ";
 
 const REFUSALS: Readonly<Record<Writer, string>> = {
-  streams: "is full apart from its margin, so the server refuses messages that no work group " +
-    "reads, but still accepts jobs and keys",
-  jobs: "is full apart from half of its margin, so the server refuses new messages, jobs and " +
-    "keys, but still lets workers finish their jobs",
+  streams: "is full apart from its reserved space (--disk-margin), so the server refuses " +
+    "messages that no work group reads, but still accepts jobs and keys",
+  jobs: "is full apart from half of its reserved space (--disk-margin), so the server refuses " +
+    "new messages, jobs and keys, but still lets workers finish their jobs",
   steps: "is full, so the server refuses new messages and keys, and jobs that send messages wait",
   transit: "is full, so the server refuses new messages and keys",
 };
 
 const PIPELINE_ADVICE =
-  "A pipeline that keeps more than it frees cannot drain by itself, so check " +
-  "that the topics to which jobs send have workers or limits. ";
+  "If jobs write more data than they free, the disk stays full, so check that the topics to " +
+  "which jobs send have workers or retention limits. ";
 
 /** A manager that runs without a broker reports only its free space. */
 export function hasFullDisk(contact: Contact | undefined): boolean {
@@ -110,8 +110,9 @@ export function explainMissingMargins(evidence: Evidence): Finding[] {
       ...codeAndLevel("disk_margin_missing"),
       subject: id,
       text:
-        `The margin of ${id} has not begun, so a stream that fills its disk can stop jobs and keys`,
-      fact: `${id} has not had twice its margin free`,
+        `${id} has not yet reserved disk space for jobs and keys (--disk-margin), so a stream ` +
+        "that fills its disk can stop them",
+      fact: `${id} has not had twice that amount free`,
       ageMs,
       advice: `Free ${
         roundedSize(disk.marginMissingBytes)

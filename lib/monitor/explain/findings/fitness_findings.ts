@@ -95,6 +95,6 @@ export function impairmentsOf({ contacts }: Pick<Evidence, "contacts">): Impairm
     return [{ level, text: `the disk of ${id} is ${disk?.isFull ? "full" : "slow"}` }];
   });
   const overloads = explainOverloads({ contacts })
-    .map(({ level, subject }) => ({ level, text: `${subject} is short of processor time` }));
+    .map(({ level, subject }) => ({ level, text: `${subject} is short of CPU time` }));
   return [...links, ...disks, ...overloads];
 }

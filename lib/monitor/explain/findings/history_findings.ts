@@ -78,7 +78,7 @@ function recentGap({ terms, lastGap, skippedJobs }: Report): Statement | null {
   const [cause, advice] = causes[lastGap.reason] ?? causes.stalled;
   return {
     code: "history_gap",
-    text: `The history of ${terms.label} lacks jobs that finished until ` +
+    text: `The history of ${terms.label} is missing some jobs, the last of which finished ` +
       `${roundedDuration(lastGap.ageMs)} ago: ${cause}`,
     fact: `has left out ${counted(skippedJobs, "job")} so far`,
     advice,

@@ -287,7 +287,8 @@ function deadJobs(queue: QueueReport, command: CommandLine): Statement | null {
   const { group, dead, sinceDeathMs } = queue;
   if (sinceDeathMs >= FINDINGS.jobs_died.threshold * 1_000) return null;
   const exception = queue.hasDeadSteps
-    ? "A job that has sent a clean-up with ifDead refuses retries, so add a new one instead. "
+    ? "A job that has sent a clean-up message (ifDead) cannot be retried, so add a new one " +
+      "instead. "
     : "";
   return {
     ...codeAndLevel("jobs_died"),
@@ -351,11 +352,10 @@ function fullTable(queue: QueueReport, command: CommandLine): Statement | null {
   if (fullPartitions === 0) return null;
   return {
     ...codeAndLevel("jobs_table_full"),
-    text:
-      `${termsOf(queue).leading} accepts no new jobs from ${counted(fullPartitions, "partition")}` +
-      `${
-        inTopic(queue, "of")
-      }: it tracks a million ranges of unfinished jobs in each, which is the limit`,
+    text: `${termsOf(queue).leading} accepts no new jobs from ` +
+      `${counted(fullPartitions, "partition")}${inTopic(queue, "of")}: each has reached the ` +
+      "limit of a million unfinished jobs, where consecutive jobs in the same state count as " +
+      "one",
     advice: "New jobs are accepted as these finish. Cancel dead, delayed or suspended jobs " +
       "that are no longer needed, or add partitions",
     command: command(`group describe ${argumentWord(group)}`),
@@ -374,9 +374,9 @@ function fullLines(queue: QueueReport, command: CommandLine): Statement | null {
       `least ${counted(longestLine.waiting, "job")}`;
   return {
     ...codeAndLevel("jobs_lines_full"),
-    text:
-      `${termsOf(queue).leading} has no room for more jobs in the lines of its keys, so some jobs` +
-      `${inTopic(queue)} wait in offset order${longest}`,
+    text: `${termsOf(queue).leading} has too many waiting jobs to track them all by key, so some ` +
+      `jobs${inTopic(queue)} wait in the order in which they were added, without fair ` +
+      `turns${longest}`,
     advice: "Add workers, raise the limits for each key, or cancel jobs. To see the keys",
     command: command(`group keys ${argumentWord(group)}`),
   };
@@ -402,10 +402,10 @@ function heldKey(queue: QueueReport, command: CommandLine): Statement | null {
   if (!isLong) return null;
   return {
     ...codeAndLevel("jobs_key_held"),
-    text: `The same running jobs have kept a key of ${termsOf(queue).label} at its limit for ` +
-      `${roundedDuration(keyHeldMs)}${inTopic(queue)}`,
-    advice: `They may hang. Give the ${termsOf(queue).noun} a timeout that its longest job does ` +
-      "not reach, which also ends this report. To see the jobs",
+    text: `The same running jobs have kept a key of ${termsOf(queue).label} at its concurrency ` +
+      `limit for ${roundedDuration(keyHeldMs)}${inTopic(queue)}`,
+    advice: `They may hang. Give the ${termsOf(queue).noun} a timeout that is longer than its ` +
+      "longest job, which also removes this finding. To see the jobs",
     command: command(`job list ${argumentWord(group)} --state running`),
   };
 }
@@ -427,14 +427,15 @@ function withoutGroup(
   return [{
     ...codeAndLevel("jobs_no_group"),
     subject: topic,
-    text: `No group has started on ${counted(messages, "job")} in ${topic}, which keeps its ` +
-      "messages until they are done",
+    text: `No queue or subscription reads the ${counted(messages, "job")} in ${topic}, which ` +
+      "keeps its messages until they are done",
     fact: `${server} reports that the oldest has waited ${roundedDuration(oldestMs)}`,
     ageMs: ageOf(server, evidence),
     // The cluster cannot tell an event without subscriptions from a queue without a group.
-    advice: "If it is an event, create its subscriptions, which get these messages only with " +
-      "the start `earliest`. If it needs none, run `trilog topic alter` with " +
-      "`--until-done off` and a `--retention-time`. If it is a queue, start a worker",
+    advice: "If it is an event, create its subscriptions, and give them the option `start: " +
+      '"earliest"` so that they get these messages. If it needs no subscriptions, run `trilog ' +
+      "topic alter` with `--until-done off` and a `--retention-time`. If it is a queue, start a " +
+      "worker",
     command: `${command(`work ${argumentWord(topic)} --group GROUP`)} -- COMMAND`,
   }];
 }
@@ -483,9 +484,10 @@ function nearRetention(
       } has ` +
       "finished them",
     fact: limit === "time"
-      ? `${server} reports that the oldest open job has reached ${percent}% of the retention time`
-      : `${server} reports that the messages from the oldest open job on fill ${percent}% of ` +
-        "the size limit",
+      ? `${server} reports that the oldest unfinished job has reached ${percent}% of the ` +
+        "retention time"
+      : `${server} reports that the oldest unfinished job and the messages after it fill ` +
+        `${percent}% of the size limit`,
     ageMs: ageOf(server, evidence),
     advice: "Run the jobs sooner, or raise the limit",
     command: command(
@@ -516,7 +518,7 @@ const EARLIER_EVICTIONS: Readonly<Record<string, readonly [string, string]>> = {
     "a server's memory for results was full",
     "Give the servers more memory, or return smaller results",
   ],
-  disk: ["most disks were full then", "The disks have room again. Keep them from filling up"],
+  disk: ["most disks were full then", "The disks have free space again. Keep them from filling up"],
 };
 const UNKNOWN_EVICTION = [
   "the table of results or most disks were full",

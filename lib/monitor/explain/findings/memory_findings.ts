@@ -12,7 +12,7 @@ const SHARES: Readonly<Record<string, readonly [what: string, refused: string, a
   job_ids: [" for job ids", "jobs with new ids", "keep job ids for a shorter time"],
   store: [" for the key-value store", "writes and new locks", "delete keys"],
 };
-const WHOLE_PROCESS = ["", "new messages and keys", "let it hold fewer queues and connections"];
+const WHOLE_PROCESS = ["", "new messages and keys", "give it fewer queues and connections"];
 
 /** A server of an earlier release and a separate manager report no memory. */
 export function memoryUsageIn(families: readonly MetricFamily[]): MemoryUsage | undefined {

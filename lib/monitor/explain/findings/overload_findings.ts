@@ -7,8 +7,8 @@ import { codeAndLevel } from "../catalog/mod.ts";
 import type { Contact, Evidence, Finding } from "../evidence.ts";
 import { hasEnded } from "./outage.ts";
 
-export const OVERLOAD_ADVICE = "Raise its processor limit, stop other programs on its machine, " +
-  "or send less. Do not restart it, because the other servers would get its load";
+export const OVERLOAD_ADVICE = "Raise its CPU limit, stop other programs on its machine, or send " +
+  "less. Do not restart it, because the other servers would get its load";
 
 export function loopDelaysIn(id: string, families: readonly MetricFamily[]): Contact["loopDelays"] {
   const samplesOf = (name: string) => families.find((one) => one.name === name)?.samples ?? [];
@@ -28,8 +28,7 @@ export function overloadOf(id: string, { contacts }: Pick<Evidence, "contacts">)
     return delayMs <= limits.overloadedLoopMs ? null : {
       ...codeAndLevel("server_overloaded"),
       subject: id,
-      text:
-        `Server ${id} is short of processor time: its event loop is ${roundedDuration(delayMs)} ` +
+      text: `Server ${id} is short of CPU time: its event loop is ${roundedDuration(delayMs)} ` +
         "late, so it answers slowly and may refuse new messages",
       fact: `${id} reported this ${reporter === id ? "in its metrics" : `to ${reporter}`}`,
       ageMs,

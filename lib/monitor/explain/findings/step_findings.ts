@@ -49,15 +49,17 @@ function largeRecords(report: Report): Statement | null {
   return {
     code: isFull ? "job_records_full" : "job_records_large",
     text: isFull
-      ? `${terms.leading} refuses early signals and runs one job at a time: the records of jobs have ` +
-        "reached their limit"
-      : `${terms.leading} starts no new jobs: the records of jobs are near their limit`,
+      ? `${terms.leading} runs one job at a time, and refuses signals for jobs that are not ` +
+        "waiting yet: the memory for the steps and signals of jobs is full"
+      : `${terms.leading} starts no new jobs: the memory for the steps and signals of jobs is ` +
+        "nearly full",
     fact: `has used ${Math.floor(100 * usedRatio)}% of ${roundedSize(limitBytes)} for the groups ` +
       `of one internal partition; this group holds ${roundedSize(recordsBytes)}, of which dead ` +
       `jobs hold ${roundedSize(deadRecordsBytes)}`,
     advice:
-      "A record is freed when its job finishes. Raise --max-job-records on every broker, or " +
-      `their memory if the limit is below that flag, or cancel the ${state} jobs that are no longer needed`,
+      `A job frees this memory when it finishes. Cancel the ${state} jobs that are no longer ` +
+      "needed, or raise --max-job-records on every broker. If the limit above is lower than " +
+      "that flag, give the brokers more memory instead. To see the jobs",
     args: `job list ${argumentWord(group)} --state ${state}`,
   };
 }
@@ -94,7 +96,8 @@ function heldJobs({ group, terms, held }: Report): Statement | null {
     text: `${terms.leading} holds ${
       counted(held.count, "job")
     } whose stored steps do not match its handler`,
-    fact: "has stored that verdict of a worker, and delivers each job again after a minute",
+    fact: "was told so by a worker (a nondeterminism error), and delivers each job again after a " +
+      "minute, without using its retries",
     ...remedyFor(group, held),
   };
 }
@@ -105,7 +108,8 @@ function stoppedJobs({ group, terms, stopped }: Report): Statement | null {
     text: `${terms.leading} has stopped ${
       counted(stopped.count, "job")
     } whose stored steps do not match its handler`,
-    fact: "has stored that verdict of a worker, and counts each stop as a failed attempt",
+    fact: "was told so by a worker (a nondeterminism error), and counts that as a failed attempt " +
+      "each time",
     ...remedyFor(group, stopped),
   };
 }
@@ -116,7 +120,8 @@ function lowerVersions({ group, terms, needHigherVersion: jobs }: Report): State
     text: `${terms.leading} postpones ${
       counted(jobs.count, "job")
     }: the version of its workers is too low`,
-    fact: "delivers no job to a lower version than has run it",
+    fact: "never gives a job to a worker whose workflow version is lower than one that has " +
+      "already run it",
     ...remedyFor(group, jobs),
   };
 }
@@ -130,9 +135,10 @@ function waitingReplacements({ group, terms, replacements }: Report): Statement 
   return {
     code: "jobs_await_cancelled",
     text: `${terms.leading} postpones ${counted(count, "job")} until ${subject} ended`,
-    fact: "lets a cancelled job store its running steps, which must not overlap its replacement",
-    advice: "If a step hangs, cancel the old job by its address with --force, which an ordered " +
-      "queue refuses. The id names the new job. To see the old one",
+    fact: "lets a cancelled job finish its running steps before it starts the new job with the " +
+      "same id",
+    advice: "If a step hangs, cancel the old job with --force, unless the queue is ordered. Use " +
+      "its address, because the id now refers to the new job. To see the old one",
     args: `job show ${argumentWord(group)} ${argumentWord(awaited)}`,
   };
 }
@@ -149,8 +155,8 @@ function fullOutbox({ terms, heldBackBy, outboxBytes, failing }: Report): Statem
   if (heldBackBy !== "outbox_full") return null;
   return {
     code: "outbox_full",
-    text: `${terms.leading} gets no deliveries: the unsent messages of its jobs fill the ` +
-      "coordinator's outbox",
+    text: `${terms.leading} runs no jobs: the messages that its jobs have sent are still waiting ` +
+      "in the coordinator's buffer (the outbox), which is full",
     fact: `holds ${roundedSize(outboxBytes)} of them` +
       (failing === null ? "" : `, and cannot send to ${failing.receiver}`),
     advice: "Nothing is lost, and deliveries resume as the messages are sent. To check the cluster",
@@ -181,11 +187,9 @@ function droppedMessages({ group, terms, droppedMessages, lastDrop }: Report): S
     text: `Messages from jobs of ${terms.label} were dropped, most recently ` +
       `${roundedDuration(lastDrop.ageMs)} ago: ${receiver} was deleted`,
     fact: `has dropped ${counted(droppedMessages, "message")}`,
-    advice: "If it was deleted by mistake, restore it before a new topic takes its name. " +
-      `Without a backup, run \`trilog topic create --until-done ${
-        argumentWord(lastDrop.receiver)
-      }\`, ` +
-      "and omit the flag unless it is a queue. To restore it",
+    advice: "If it was deleted by mistake, restore it before a new topic takes its name. Without " +
+      `a backup, run \`trilog topic create --until-done ${argumentWord(lastDrop.receiver)}\`, ` +
+      "but omit --until-done if it is not a queue. To restore it",
     args: `cluster restore FILE ${flagWord("only", lastDrop.receiver)}`,
   };
 }

@@ -222,8 +222,8 @@ function sizeLimit(stored: StoredTopic, evidence: Evidence): Remedy {
       holds,
       action:
         `delete the messages of ${name} after ten seconds, even if they are unread, until you ` +
-        "choose its lasting limits. A size limit may free nothing now, " +
-        "because only whole segments are deleted",
+        "choose its permanent limits. A size limit may free nothing now, because only whole " +
+        "segments are deleted",
       commands: [`topic alter ${argumentWord(name)} --retention-time 10s`],
     };
   }
@@ -264,8 +264,8 @@ function deadJobs(
     const bound = hasLetters ? "a shorter --keep-dead" : "--dead-letters";
     return {
       holds,
-      action:
-        `discard the dead jobs of ${label}. \`trilog group set\` with ${bound} bounds later ones`,
+      action: `discard the dead jobs of ${label}. To limit future dead jobs, run \`trilog group ` +
+        `set\` with ${bound}`,
       commands: [`job cancel ${argumentWord(group)} --state dead ${flagWord("topic", name)}`],
     };
   }

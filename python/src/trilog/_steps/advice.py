@@ -29,9 +29,9 @@ class Advice:
     def suspended_after_failure(self, step: str) -> None:
         self.once(
             "caught step",
-            f"was suspended although step {step!r} had failed. It runs again after the wait, even "
-            f"if an except block has compensated for it. With {self._declaration}, a step is "
-            "retried before its error is raised, and does not run again afterwards",
+            f"was suspended although step {step!r} had failed. That step will run again after the "
+            f"wait, even if an except block has compensated for it. With {self._declaration}, a "
+            "step is retried before its error is raised, and does not run again afterwards",
         )
 
     def suspended_in(self, name: str, wait: Fields) -> None:
@@ -51,22 +51,24 @@ class Advice:
             self.once(
                 "id",
                 f"may still be in wait {name!r} when its id expires, which by default is an hour "
-                "after it was added. Adding that id again then starts a second job. With "
-                "client.workflow, an id lasts until its job has finished",
+                "after it was added. Adding a job with the same id would then start a second job. "
+                "Use client.workflow, which deduplicates an id until its job has finished",
             )
 
     def skipped_step(self, step: str) -> None:
         """Every such job warns, because the line is how an operator finds it."""
         self._warn(
-            f"has gone on without calling {step!r}, the last step or wait that it had stored. If "
-            "that was a compensation, the job may have continued work that it had undone, so "
-            "check it. Compensate only for a StepError"
+            f"has gone on without calling {step!r}, the last step or wait that an earlier run had "
+            "stored. If that step undid earlier work (a compensation), the job may now have "
+            "continued that work, so check its effects. In your handler, compensate only when you "
+            "catch a StepError"
         )
 
     def ended_with_stored_failure(self, step: str) -> None:
         self._warn(
-            f"has ended with the stored failure of step {step!r}, which no retry repeats. A rerun "
-            "repeats every step, so start one only if the job has undone its other steps"
+            f"has failed with the stored error of step {step!r}, which no retry repeats, so "
+            "retrying the job does not help. A rerun (trilog job rerun) repeats every step, so "
+            "start one only if the job has undone its other steps"
         )
 
     def ignored_retries(self, step: str) -> None:
@@ -76,22 +78,25 @@ class Advice:
         self.once("retries", f"ignores the retries of step {step!r}, because {reason}")
 
     def ignored_timeout(self, step: str) -> None:
-        reason = "only the outermost steps of a workflow have one"
+        reason = (
+            "that option works only in a workflow (client.workflow), and not for a step inside "
+            "another step"
+        )
         self.once("timeout", f"ignores the timeout of step {step!r}, because {reason}")
 
     def replayed_before_save(self, step: str, cursor: str) -> None:
         self.once(
             "repeated name",
-            f"has moved cursor {cursor!r} right after replaying step {step!r}, which was stored "
-            "before the cursor's first save. If a loop repeats that name, the step has run only "
-            "once. Add the item to the name",
+            "seems to use one step name for every item of a loop, because it has moved cursor "
+            f"{cursor!r} right after replaying step {step!r}. If so, that step ran only for the "
+            "first item. Give each item its own step name",
         )
 
     def excess_retries(self, step: str, retries: float) -> None:
         self.once(
             "excess retries",
-            f"gives step {step!r} only the {retries} retries of its workflow. Raise that setting "
-            "to let the step have more",
+            f"retries step {step!r} at most {retries} times, because a step cannot have more "
+            "retries than its workflow. Raise the workflow's option retries to allow more",
         )
 
     @property

@@ -15,7 +15,7 @@ _MAX_MESSAGE_CHARACTERS = 1_024
 #: What a job stores about a step that its handler has cancelled. No class has a dot in its name.
 _CANCELLATION: Fields = {
     "name": "asyncio.CancelledError",
-    "message": "The handler has cancelled the step, and has gone on without it",
+    "message": "The handler has cancelled the step, and has continued without it",
     "may_have_succeeded": True,
 }
 

@@ -53,8 +53,9 @@ def warn_unless_json(queue: str, value: object) -> None:
 @functools.cache
 def _warn_once(queue: str) -> None:
     log.warning(
-        "A job has sent queue %s a message that is not JSON, which makes a dead job. "
-        "Pass the queue itself to send, instead of its name",
+        "A job has sent queue %s a message that is not JSON, so the new job will fail "
+        "permanently. Pass the queue object to send instead of the queue's name, so that the "
+        "value is encoded as JSON",
         queue,
     )
 
@@ -68,7 +69,7 @@ class MessageList:
 
     def add(self, message: Fields, size: int) -> None:
         if len(self.messages) == MAX_MESSAGES or self._size + size > MAX_MESSAGE_BYTES:
-            limit = f"the limit is {MAX_MESSAGES:,} and 256 KiB"
+            limit = f"the limit is {MAX_MESSAGES:,} messages and 256 KiB"
             reason = f"{limit}. Send some in each of several steps or saves"
             raise TrilogError("message_too_large", f"Cannot send the messages of the job: {reason}")
         self.messages.append(message)
@@ -176,7 +177,10 @@ class Scopes:
         """`at_end` is the parameter of a message that waits for the end of the job."""
         if self._is_job_done:
             topic = message["topic"]
-            self._warn(f"has discarded a message to {topic!r}, because it was done already")
+            self._warn(
+                f"has discarded a message to {topic!r}, because the job had already completed. "
+                "Wait for the code that sends it before the handler returns"
+            )
         elif scope.state == "returned":
             reason = "its function has returned already. Wait for the code that sends the message"
             raise invalid(f"send a message in step {scope.step_name!r}", reason)
@@ -214,8 +218,9 @@ class Scopes:
             scope.count_between_saves = 0
         if count:
             self._warn(
-                f"has discarded {_counted(count)} that it sent between two saves of a cursor. "
-                "Pass such messages to job.save, in its option messages"
+                f"has discarded {_counted(count)} that it sent between two calls of job.save. To "
+                "store such messages together with the cursor, pass them to job.save, in its "
+                "option messages"
             )
 
     def _warn(self, predicate: str) -> None:

@@ -78,12 +78,14 @@ class Names:
         if ended is not None and ended.kind != kind:
             raise other_kind_error(action, name)
         if name in self._used:
-            reason = "the handler has used this name already. In a loop, add the item to the name"
+            reason = (
+                "the handler has used this name already. In a loop, give each item its own name"
+            )
             if name in self._failed:
                 reason = (
-                    "the handler has used this name already, for a step that has failed for good. "
-                    "A workflow retries its steps itself, so remove the retries around this one, "
-                    "or add the number of the try to its name"
+                    "the handler has used this name already, for a step that has failed "
+                    "permanently. A workflow retries its steps itself, so remove your own retry "
+                    "loop around this step, or add the attempt number to its name"
                 )
             raise invalid(f"{action} {name!r}", reason)
         if kind != "cursor":

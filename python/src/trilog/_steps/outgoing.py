@@ -43,8 +43,9 @@ class Outgoing:
                 raise invalid("use option if_dead", "it is neither True nor False")
             if "delay" in options or "expires_in" in options:
                 reason = (
-                    "a message at the end has neither a delay nor an expiry, which would count "
-                    "from now. Let the job that receives it sleep instead"
+                    "a clean-up message (sendAtEnd or send_at_end) can have neither a delay nor "
+                    "an expiry, because those would count from now and not from the end of the "
+                    "job. Let the job that receives it sleep instead"
                 )
                 raise invalid(f"send a message in step {scope.step_name!r}", reason)
         message, size = self.message(topic, value, cast(SendOptions, options))

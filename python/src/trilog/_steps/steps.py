@@ -117,7 +117,10 @@ class Steps:
         try:
             value = as_json(cursor, "store them")
         except TrilogError as error:
-            advice = "A generated one changes between its runs, so generate it in a step"
+            advice = (
+                "A generated default, such as a random id, would change on every replay, so "
+                "generate such a value in a step"
+            )
             self._advice.once("defaults", f"has defaults in its input. {error}. {advice}")
         else:
             yield from self._save(input_defaults.CURSOR, {"value": value})
@@ -128,8 +131,8 @@ class Steps:
         self._failures.end_handler()
         if error is None and isinstance(end_reason, Suspended):
             self._warn(
-                "is suspended, so the result of its handler has no effect. Let trilog.Suspended "
-                "pass. A race cannot end a wait, so give the wait a timeout of its own"
+                "is suspended, so the result of its handler is ignored. Do not catch "
+                "trilog.Suspended. A race cannot end a wait, so give the wait its own timeout"
             )
         if error is None and self.workflow is not None and self.may_go_on:
             self._mistake = self._race_mistake()
@@ -156,8 +159,8 @@ class Steps:
     def warn_about_slow_step(self) -> None:
         for scope in self.scopes.open_steps()[:1] if self._attempt.end_reason is None else ():
             self._warn(
-                f"has waited a minute for step {scope.step_name!r}, and cannot be suspended or "
-                "fail before that ends. If the step can hang, give its work a timeout"
+                f"has waited a minute for step {scope.step_name!r}, and can neither be suspended "
+                "nor fail until that step ends. If the step can hang, give its work a timeout"
             )
 
     def is_behind(self) -> bool:
@@ -181,7 +184,9 @@ class Steps:
             yield from self.store("step", name, {"error": failure})
             failed.mark_stored(name)
             reason = escaped(f"{failure['name']}: {failure['message']}")
-            self._warn(f"goes on without step {name!r}, which will not be retried: {reason}")
+            self._warn(
+                f"continues after the failure of step {name!r}, which will not be retried: {reason}"
+            )
 
     def store_last_failures(self, error: BaseException | None) -> Operation[None]:
         """A job that is done stores them for its history, and a retried one for its next run."""
@@ -247,8 +252,8 @@ class Steps:
         if error is None and ending is None and self._mistake is None:
             self.warn_if_path_changed()
         if error is None and ending is None and (step := workflow.failed.to_repeat):
-            reason = f"which its handler did not await, and which has failed: {step.verdict.cause}"
-            self._warn(f"is done without step {step.name!r}, {reason}")
+            reason = f"because its handler did not await that step: {step.verdict.cause}"
+            self._warn(f"has completed although step {step.name!r} failed, {reason}")
         workflow.failed.clear()
         return error if ending is None or is_stopped else ending
 
@@ -274,8 +279,8 @@ class Steps:
             ended = self.names.claim("run step", name, "step")
             if self.version.is_strict and self.scopes.is_called_by_step:
                 reason = (
-                    "it is inside another step, so no replay would call it. Make the outer step a "
-                    "plain function"
+                    "it is inside another step, which a workflow with a version does not allow, "
+                    "because a replay would never call it. Make the outer step a plain function"
                 )
                 raise invalid(f"run step {name!r}", reason)
             if ended is not None:
@@ -306,7 +311,9 @@ class Steps:
     def require_timely_call(self) -> None:
         """What a step does after its timeout must not count for the attempt."""
         if (scope := self.scopes.cut_off_caller) is not None:
-            message = f"Cannot continue step {scope.step_name!r}: its try has ended"
+            message = (
+                f"Cannot continue step {scope.step_name!r}: this attempt of the step has timed out"
+            )
             raise TrilogError("fenced", message)
 
     def waive(self, name: str) -> bool:
@@ -419,8 +426,8 @@ class Steps:
         if name is None or self._attempt.end_reason is not None:
             return None
         remedy = (
-            "which it can never win. Give the wait or the step a timeout, or check for a signal "
-            "between steps with timeout=0"
+            "which it can never win, because a wait begins only when no step is running. Give the "
+            "wait or the step a timeout, or check for a signal between steps with timeout=0"
         )
         if self.version.is_strict:
             return invalid(f"begin wait {name!r}", f"it is in a race, {remedy}")
@@ -533,8 +540,9 @@ class Steps:
         is_unwinding = not isinstance(sys.exc_info()[1], Exception | None)
         if isinstance(self._attempt.end_reason, Suspended) and not is_unwinding:
             self._warn(
-                f"was suspended before it called step {name!r}, which now follows the wait. "
-                "In a branch beside a wait, wait for nothing but steps"
+                f"was suspended before it called step {name!r}, so that step will run only after "
+                "the wait. In code that runs in parallel with a wait, wait for only steps, and "
+                "move other slow work into a step"
             )
         if self._mistake is not None:
             raise self._mistake
@@ -575,8 +583,9 @@ class Steps:
             if not self.version.is_strict:
                 return cursor
             reason = (
-                "outside a step, it would let a replay skip stored steps. Move its loop into one "
-                "step, or pass the position to job.restart"
+                "outside a step, a cursor could make a replay skip stored steps, so a workflow "
+                "with a version does not allow it. Move its loop into one step, or pass the "
+                "position to job.restart"
             )
             raise invalid(f"{action} {name!r}", reason)
 
@@ -631,8 +640,9 @@ class Steps:
         if path := input_defaults.generated_path(self._attempt, self._data):
             self._advice.once(
                 "defaults",
-                f"gets another value for {path} in each run, because its type generates it. "
-                "Generate it in a step, or use a workflow, which stores it",
+                f"gets another value for {path} on every replay, because its input type generates "
+                "that default. Generate it in a step, or use client.workflow, which stores "
+                "defaults",
             )
 
     def _warn(self, predicate: str) -> None:

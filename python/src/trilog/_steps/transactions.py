@@ -3,8 +3,8 @@
 import sys
 
 HAZARD = (
-    "A wait or a failure would roll back the writes of steps that are stored, and that never run "
-    "again. Open the transaction inside the step"
+    "If the job waits or fails, the transaction would roll back the writes of completed steps, "
+    "and those steps never run again. Open the transaction inside the step"
 )
 
 

@@ -102,17 +102,17 @@ class UncalledSteps:
         if not self._match.version:
             remedy = "" if self._may_waive else "give the workflow a version and "
             return (
-                f"it may have compensated for the failure of step {name!r}, but this handler goes "
-                "on without calling that step. Restore the call and the code that catches its "
-                "error, ahead of any new step, and retry the job if it is dead. The step's "
-                f"function may be empty. If other jobs have stored other steps there, {remedy}"
-                f"branch on job.waive({name!r}). If the handler is unchanged, something that it "
-                "reads outside steps has changed its path"
+                f"it may have compensated for the failure of step {name!r} in an earlier run, but "
+                "this handler continues without calling that step. Restore the call and the code "
+                "that catches its error, before any new step, and retry the job if it is dead. "
+                "The step's function may be empty. If other jobs have stored different steps at "
+                f"that point, {remedy}branch on job.waive({name!r}). If the handler is unchanged, "
+                "it depends on something outside its steps, such as the time"
             )
         if self._unaccepted is None:
             return self._match.reason_of(name, kind)
         wait, signal = self._unaccepted
         return (
-            f"signal {signal!r} has ended its wait {wait!r}, but this handler does not accept that "
-            "signal there. Release code that handles it"
+            f"signal {signal!r} has ended its wait {wait!r}, but this handler does not accept "
+            "that signal there. Deploy code that accepts that signal in this wait"
         )

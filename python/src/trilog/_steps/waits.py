@@ -104,10 +104,16 @@ def require_room_for_children(wait: Wait) -> None:
         for child in wait.children
     )
     if len(wait.children) > MAX_MESSAGES:
-        reason = f"the limit is {MAX_MESSAGES:,} at once. Let each child create a part of them"
+        reason = (
+            f"the limit is {MAX_MESSAGES:,} at once. Create fewer children, and let each of "
+            "them create a part of the rest"
+        )
     elif size > MAX_MESSAGE_BYTES:
         limit = f"they have at least {size:,} bytes, and the limit is {MAX_MESSAGE_BYTES:,} at once"
-        reason = f"{limit}. Store large inputs elsewhere, or let each child create a part of them"
+        reason = (
+            f"{limit}. Store large inputs elsewhere, or create fewer children and let each of "
+            "them create a part of the rest"
+        )
     else:
         return
     raise TrilogError("message_too_large", f"Cannot create the children of {wait.name!r}: {reason}")

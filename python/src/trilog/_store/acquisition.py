@@ -126,7 +126,10 @@ class Acquisition:
             if error.code != "revision_differs":
                 raise
             self._request_id = None
-        raise self._error("unavailable", "the store answered too slowly for its time to live")
+        raise self._error(
+            "unavailable",
+            "the store answered too slowly for its time to live. Try again, or raise ttl",
+        )
 
     def _create(self) -> Operation[int | LockHolder | None]:
         """Returns the token, or else what was seen of the lock after the refusal."""

@@ -34,7 +34,10 @@ class WriteCount:
                 if is_old_server:
                     self._unsupported_at = _clock.monotonic()
                 if error._follows_lost_response:
-                    reason = "its response was lost, and its repetition was not recognised"
+                    reason = (
+                        "its response was lost, and the store could not tell whether the "
+                        "repeated request was a duplicate. Read the key to find out"
+                    )
                     message = f"Cannot determine the outcome of the write: {reason}"
                     raise TrilogError("outcome_unknown", message) from error
             else:

@@ -133,7 +133,10 @@ class Child:
         message = timeout_message(limit.timeout_seconds)
         self._supervisor.fail_job(self.process, number, name, message)
         address, seconds = limit.log_fields["job_address"], limit.timeout_seconds
-        reason = f"the handler of job {address} has outlived its timeout of {seconds:g} seconds"
+        reason = (
+            f"the handler of job {address} is still running after its timeout of {seconds:g} "
+            "seconds"
+        )
         self._retire(logging.ERROR, reason, limit.log_fields)
         # The other jobs of a process that is blocked could never finish.
         self.process.ping()

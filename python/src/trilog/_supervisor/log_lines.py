@@ -54,7 +54,9 @@ class LogLines:
         if self._unsent_bytes >= MAX_UNSENT_BYTES:
             if address in self._dropped or len(self._dropped) < _MAX_DROPPING_JOBS:
                 self._dropped[address] = line, self._dropped.get(address, (line, 0))[1] + 1
-            return self._warn("jobs log faster than the cluster takes the lines")
+            return self._warn(
+                "jobs write log lines faster than the cluster can store them. Log less"
+            )
         item = self._last_items.get(address)
         is_same = item is not None and (item.attempt, item.cluster) == (line.attempt, line.cluster)
         if item is None or not is_same or item.size >= _ITEM_BYTES:

@@ -82,7 +82,13 @@ class Dispatcher:
         # A bad release holds thousands of jobs again and again, so one line a minute must do.
         if attempt.hold is not None and now - self._warned_of_hold_at >= HOLD_SECONDS:
             self._warned_of_hold_at = now
-            text, reason = "Job %s is held, and will be tried every minute: %s", attempt.hold.reason
+            text, reason = (
+                (
+                    "Job %s is held, and will be tried every minute. It does not match the "
+                    "deployed code (a nondeterminism error): %s"
+                ),
+                attempt.hold.reason,
+            )
             log.warning(text, label_of(attempt), escaped(reason), extra=log_fields_of(attempt))
         self.hooks.before_report(attempt, route, fields)
         # Both refer back to the attempt, so the handler's variables would await a full collection.

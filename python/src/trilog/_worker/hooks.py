@@ -87,7 +87,7 @@ class Hooks:
                 self.is_idle = False
                 start_application_thread("trilog-hooks", self._serve)
         if is_full:
-            reason = f"{_MAX_WAITING_CALLS:,} earlier calls are waiting"
+            reason = f"{_MAX_WAITING_CALLS:,} earlier calls are waiting. Make that function faster"
             log.error("Cannot run %s for job %s: %s", name, ending.job.address, reason)
 
     def _serve(self) -> None:

@@ -193,7 +193,7 @@ class Host:
         finally:
             on_disconnect()
             if not self._has_finished:
-                reason = "it has lost the process that renews its leases"
+                reason = "it has lost the process that renews its leases. Start the worker again"
                 self._fail(TrilogError("internal", f"Cannot continue the worker: {reason}"))
             self._is_disconnected = True
             self._lifetime.alarm.set()

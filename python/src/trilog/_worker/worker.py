@@ -171,5 +171,5 @@ class Worker:
         if host.failure is not None:
             raise host.failure
         if not has_reported:
-            reason = "the process that renews its leases has died"
+            reason = "the process that renews its leases has died. Those jobs will run again"
             raise TrilogError("unavailable", f"Cannot report the worker's last outcomes: {reason}")

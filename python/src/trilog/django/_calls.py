@@ -20,7 +20,7 @@ from ._api import base
 
 #: With the colon and the UUID, a result's id then has at most the 63 characters that Django allows.
 QUEUE_NAME = r"(?!\.\.?(?::|$))[A-Za-z0-9._-]{1,30}"
-NO_CALL = 'its input is not {"task", "args", "kwargs"}'
+NO_CALL = 'its input is not a Django task, which has the form {"task", "args", "kwargs"}'
 
 _PRIORITIES = range(-100, 101)
 _paths_by_hash: dict[str, str] = {}

@@ -93,7 +93,9 @@ def _read(id: ResultId, queue: Queue[Any, Any]) -> tuple[JobStatus[Any], Mapping
         except TrilogError as error:
             if error.code != "no_such_job":
                 raise
-            raise missing(id, "its queue does not know it") from None
+            raise missing(
+                id, "its queue has no such job. It was never enqueued, or its result has expired"
+            ) from None
         if status.ended and status.state != "dead":
             break
         # The job may finish between the two requests.
@@ -104,7 +106,7 @@ def _read(id: ResultId, queue: Queue[Any, Any]) -> tuple[JobStatus[Any], Mapping
 
 def _result(alias: str, id: ResultId, call: Call | None, status: str, **known: Any) -> Any:
     if (call := call or id.call_without_arguments()) is None:
-        raise missing(id, "this process does not know its task")
+        raise missing(id, "this process has not imported its task")
     try:
         task = call.task_in(alias, id.queue)
     except TrilogError as error:

@@ -48,7 +48,9 @@ class Driver:
             raise invalid(_ACTION, _ASYNCHRONOUS)
         if commit is None:
             kind = type(connection).__name__
-            raise invalid(_ACTION, f"an object of class {kind} is no connection and no session")
+            raise invalid(
+                _ACTION, f"an object of class {kind} is neither a connection nor a session"
+            )
         # A session of SQLAlchemy has another connection in each transaction.
         self._connection = connection.connection() if _is_session(connection) else connection
         self._is_sqlalchemy = hasattr(self._connection, "exec_driver_sql")

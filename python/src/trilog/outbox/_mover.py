@@ -57,7 +57,10 @@ class Mover:
         rows = self._database.run("read", lambda table: table.oldest(self._queue.name, MAX_BATCH))
         if any(row.id in self._sent for row in rows):
             self._needs_deletion = True
-            reason = "they are still there after their deletion. Check the relay's permissions"
+            reason = (
+                "they are still there after their deletion. Check the permissions of the "
+                "relay's database user"
+            )
             raise invalid(f"delete rows of table {self._database.table}", reason)
         self._sent.clear()
         if not rows:
@@ -148,7 +151,10 @@ class Mover:
             return age_of_read() > MAX_READ_AGE_SECONDS
 
         if is_obsolete():
-            reason = f"they were read more than {MAX_READ_AGE_SECONDS} seconds ago"
+            reason = (
+                f"they were read more than {MAX_READ_AGE_SECONDS} seconds ago, so another "
+                "relay may have sent them meanwhile"
+            )
             raise TrilogError("unavailable", f"Cannot send the rows: {reason}")
         path, fields = self._queue.topic_path("messages"), {"messages": messages}
         # Another relay may have sent the same rows.

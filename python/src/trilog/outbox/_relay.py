@@ -203,7 +203,10 @@ class Relay:
     def _report_stray_rows(self) -> bool:
         database, known = self._database, list(self._movers)
         if names := database.run("read", lambda table: table.stray_queues(known, _STRAY_SECONDS)):
-            text = "Table %s has old rows for queues that this relay does not have: %r"
+            text = (
+                "Table %s has old rows for queues that this relay does not have: %r. Add those "
+                "queues to the relay, or correct the rows"
+            )
             log.warning(text, database.table, names)
         return False
 

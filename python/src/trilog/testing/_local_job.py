@@ -94,7 +94,10 @@ class LocalJob:
         self, surroundings: Surroundings, queue: Definition, handler: Handler | None, job: Fields
     ) -> None:
         if handler is None:
-            reason = "it has no handler. Declare one, or give that of a child in option children"
+            reason = (
+                "it has no handler. Declare one, or pass the handler of a child's queue in the "
+                "option children"
+            )
             raise invalid(f"run a job of queue {queue.name}", reason)
         self._surroundings = surroundings
         self.queue = queue
@@ -322,7 +325,13 @@ class LocalJob:
 
 
 def _held_error(message: str) -> TrilogError:
-    return TrilogError("invalid_argument", f"{message}. A worker would hold this job")
+    return TrilogError(
+        "invalid_argument",
+        (
+            f"{message}. A worker would hold this job, and run no further step until you deploy "
+            "corrected code"
+        ),
+    )
 
 
 def _size_in_record(sizes: Mapping[str, int], steps: set[str]) -> int:

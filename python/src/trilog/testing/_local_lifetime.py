@@ -50,8 +50,8 @@ class LocalLifetime:
         added += [(one, True) for one in step.get("at_end_or_death", [])]
         if _size_of(self.unsent + [message for message, _ in added]) > _MAX_END_MESSAGE_BYTES:
             return (
-                "the messages that a job sends at its end have at most "
-                f"{_MAX_END_MESSAGE_BYTES:,} bytes, and a restart keeps them"
+                "the clean-up messages (send_at_end) of a job have at most "
+                f"{_MAX_END_MESSAGE_BYTES:,} bytes, including those from before a restart"
             )
         self._end_messages += added
         return None

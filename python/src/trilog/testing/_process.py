@@ -77,7 +77,7 @@ def _address_of(process: subprocess.Popen[bytes], log: Path) -> str:
         return str(json.loads(line)["address"])
     process.wait()
     lines = log.read_text(errors="replace").strip().splitlines()
-    raise _start_error(_reason_in(lines[-1]) if lines else "it has ended silently")
+    raise _start_error(_reason_in(lines[-1]) if lines else "it has exited without any output")
 
 
 def _reason_in(line: str) -> str:

@@ -146,7 +146,10 @@ class _Replayer:
             version = starting_version(timeline, self._queue.version)
             needed = timeline.get("lifetime", {}).get("highest_version", 0)
             if needed > self._queue.version:
-                reason = f"version {needed} has run it. Release this code with a higher version"
+                reason = (
+                    f"version {needed} of the workflow has already run it, and a job never "
+                    "returns to a lower version. Deploy this code with a higher version"
+                )
                 error = invalid("receive the job", f"{reason} than that")
                 return ReplayedJob(address, id, version, "postponed", error=error)
             verdict = await self._verdict_on(delivery_of(listed, timeline, version), slot)
@@ -193,15 +196,15 @@ class _Replayer:
         for entry in filter(is_entry_of_handler, skipped):
             name, noun = entry["name"], "step" if entry["kind"] == "step" else "wait"
             line = (
-                f"Job {address} has stored {noun} {name!r}, which this handler waives. If its "
-                "outcome has decided what the job does next, keep the old path for the job's "
-                "version instead"
+                f"Job {address} has stored {noun} {name!r}, which this handler skips with "
+                "job.waive. If the outcome of that call decided what the job does next, keep the "
+                "old code behind a check of job.version instead"
             )
             self.warnings.setdefault(f"waived {name}", line)
 
     def _advise_on_adoption(self, address: str, verdict: Verdict, uncalled: list[Fields]) -> None:
         """A job of version 0 is allowed what the same code is refused in every new job."""
-        refusal = "which a job with a version refuses"
+        refusal = "which a workflow with a version does not allow"
         if verdict.cursors_outside_steps:
             usage = f"uses cursor {verdict.cursors_outside_steps[0]!r} outside steps"
             line = f"Job {address} {usage}, {refusal}. Move its loop into one step"
@@ -210,7 +213,8 @@ class _Replayer:
             name, is_step = uncalled[0]["name"], uncalled[0]["kind"] == "step"
             nesting = f". If the step is nested, {refusal}, make the outer one a plain function"
             line = (
-                f"Job {address} has version 0, and would go on without calling {name!r}. If you "
-                "have renamed it, keep the old name for this job, or it runs again"
+                f"Job {address} began before the workflow had a version, and would continue "
+                f"without calling {name!r}. If you have renamed it, keep the old name for this "
+                "job, or the step will run again"
             )
             self.warnings.setdefault("uncalled", line + nesting if is_step else line)

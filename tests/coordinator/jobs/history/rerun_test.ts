@@ -93,7 +93,7 @@ Deno.test("a job or a group that cannot be run again is refused, and nothing is 
     await refused("q/0/1", "it is still delayed");
     await refused("q/0/3", "a tag has", { tag: "a b" });
     await refused({ idPrefix: "" }, "the filter is empty");
-    await refused({ idPrefix: "", state: "done" }, "the beginning of the id is empty");
+    await refused({ idPrefix: "", state: "done" }, "the id prefix is empty");
     await refused({ text: "", state: "done" }, "the text is empty");
     for (const name of ["address", "idPrefix", "key", "state", "text", "until"]) {
       await refused({ since: 0, [name]: undefined }, `the condition ${name} is undefined`);
@@ -133,7 +133,7 @@ Deno.test("a bulk rerun keeps the order, resumes by its tag, and never repeats i
             : client.partitionRequest(...request),
       },
     });
-    await failure(rerun(failing, "t"), "internal", "repeat the call with the tag t");
+    await failure(rerun(failing, "t"), "internal", "Repeat the call with the tag t");
     await wait(1_000);
     const first = seen.length - 30;
     const { added, existing, leftOut } = await rerun(client, "t");

@@ -146,7 +146,7 @@ Deno.test("a retry by a filter skips an original that stays dead, unless its rer
     await app.kill("reused id", { id: "a" });
     ran.length = 0;
     assertEquals(await queue.retry({ error: "down" }), 3);
-    assertMatch(printed.at(-1), / 4 dead jobs were not retried, because .* been run again/);
+    assertMatch(printed.at(-1), / 4 dead jobs were not retried, because reruns .* already exist/);
     await wait(1_000);
     assertEquals(ran.sort(), ["both dead", "cancelled", "reused id"]);
     assertEquals((await client.jobs("q").change("retry", done, {}, DEAD)).count, 0);

@@ -21,7 +21,10 @@ Deno.test("an old worker leaves the jobs that it refuses to a new one, and costs
     workers.push(current.process((job) => wait(200).then(() => job.attempt)));
     assertEquals(await Promise.all(jobs.map((job) => job.result())), jobs.map(() => 1));
     assertEquals(printed.length, 1);
-    assertMatch(printed[0], /Job mail\/0\/0 was released, and will be dead unless .* is wrong$/);
+    assertMatch(
+      printed[0],
+      /Job mail\/0\/0 was released .* invalid, and will be dead unless .* is wrong$/,
+    );
     await Promise.all(workers.map((worker) => worker.stop()));
   }));
 

@@ -349,7 +349,7 @@ Deno.test("a search by key says that it cannot find superseded jobs", () =>
     assertEquals((await queue.counts()).delayed, 1);
     const found = await searchOf(queue)({ key: "k" });
     assertEquals([found.ids, kindsOf(found)], [["new"], ["q removed"]]);
-    assert(found.omissions[0].message.includes("superseded"));
+    assert(found.omissions[0].message.includes("debouncing replaced"));
   }));
 
 Deno.test("large inputs and scattered jobs fill several short pages", () =>

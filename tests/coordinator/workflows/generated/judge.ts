@@ -345,7 +345,7 @@ export function problemOf(
   if (repeated.length > 0 && kind !== "stop") return `step ${repeated} ran twice`;
   const { [INSERTED_WAIT]: _, [FAILURES_CURSOR]: _cursor, ...steps } = outcome.steps;
   const mayLackPages = mistakes.includes("sendInCursorLoop") &&
-    warnings.some((line) => line.includes("between two saves"));
+    warnings.some((line) => line.includes("between two calls of job.save"));
   const compared = (all: string[]) =>
     all.filter((one) => !mayLackPages || !one.includes(" page ")).toSorted();
   const pairs = {

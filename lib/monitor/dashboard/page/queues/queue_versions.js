@@ -68,7 +68,7 @@ function Mismatched({ group, kind, counts }) {
 
 function Postponed({ postponed, needed_version: version }) {
   const title = `${subjectOf(postponed)} postponed, because the version of the workers is too low.`;
-  const remedy = ` Start a worker with version ${version} or higher. After a rollback, release ` +
+  const remedy = ` Start a worker with version ${version} or higher. After a rollback, deploy ` +
     "the corrected code with a higher version.";
   return html`<p class="obstacle small"><strong>${title}</strong>${remedy}</p>`;
 }
