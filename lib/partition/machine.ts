@@ -1,8 +1,8 @@
 /**
- * This module implements the state machine of a message partition. The Raft log itself is the
- * queue: record batches stay in their log entries, and the state machine stores no message. It
- * decides, in log order, which offsets each batch receives and which batches are duplicates. It
- * also tracks transactions, job ids, compaction and backups.
+ * In a message partition, the Raft log itself is the queue: record batches stay in their log
+ * entries, and the state machine stores no message. It decides, in log order, which offsets each
+ * batch receives and which batches are duplicates. It also tracks transactions, job ids, compaction
+ * and backups.
  */
 
 import { TrilogError } from "../base/errors.ts";
@@ -639,7 +639,7 @@ export class PartitionMachine implements StateMachine {
     // A retry is recognised first, because its id may have expired or been forgotten meanwhile.
     const answered = this.duplicates.find(header.producerId);
     if (answered !== undefined) return { ...answered, duplicate: true };
-    // `append` checks the capacity too, and a duplicate needs none.
+    // `append` checks the capacity for a new batch, and a duplicate needs no capacity.
     const original = this.originalOf(header, timeMs, levelOf(context) < LATE_COPIES_LEVEL);
     if (original !== null) return { ...original, duplicate: false };
     const existing = this.ids.find(idHash, timeMs);
@@ -798,7 +798,8 @@ export class PartitionMachine implements StateMachine {
 
   private postpone({ fromMs, firstIndex, stepMs }: CommandOf<"time_step">): void {
     const offset = this.index.offsetFrom(firstIndex);
-    // An id outlives its message. If the first backdated message may be gone, all ids are spared.
+    // An id is kept longer than its message. If the first backdated message may have been deleted,
+    // its offset is unknown, so all ids are extended.
     const { firstUncompactedOffset } = this.index;
     this.ids.postpone(offset > firstUncompactedOffset ? offset : 0, stepMs);
     this.senders.producers.postpone(fromMs, stepMs);

@@ -1,6 +1,6 @@
 /**
- * This module validates record batches and appends them to a partition's log. It replicates whole
- * batches, never single messages.
+ * The broker validates record batches here, and appends them to a partition's log. It replicates
+ * whole batches, never single messages.
  */
 
 import { int64At } from "../../base/encoding/bytes.ts";
@@ -37,7 +37,10 @@ import type { Writer } from "../../protocol/cluster/disk_writers.ts";
 import { writerOf } from "../space/dead_letter_space.ts";
 
 type ProduceRequest = RequestOf<typeof produceMethod> & {
-  /** Determines how much of the disk's margin the batch may use. By default the topic does. */
+  /**
+   * The kind of writer, which decides how much of the disk's reserved space the batch may use. By
+   * default, the kind of topic decides.
+   */
   readonly writer?: Writer | undefined;
 };
 
@@ -54,7 +57,8 @@ export async function produce(
   request: ProduceRequest,
   call?: ProduceCall,
 ): Promise<ResponseOf<typeof produceMethod>> {
-  // The library's transactions have one batch in flight, so they need neither a retry nor a queue.
+  // The library sends only one batch of a transaction at a time, so it never has to be asked to
+  // retry a batch, and each request can count as a connection of its own.
   const sender = { connection: request, mayAskForRetry: false };
   const append = () => checkAndAppend(partition, request, call);
   return await partition.firstBatches.admit(request.batch, sender, append);
@@ -71,10 +75,12 @@ async function checkAndAppend(
     partition.trace.recordSender(producerId, call.caller.name, call.from);
   }
   const sender = call?.principal ?? null;
-  // Only large batches and those of transactions wait after this point, and the latter never expire.
+  // Check the request's age for the last time. Only large batches and transactional batches can
+  // still be delayed after this point, and transactional batches never expire.
   call?.received?.requireRecent();
   if (header !== null) return await appendChecked(partition, request, header, sender);
-  // A server sends only copies, or messages whose size it has checked.
+  // Another server only copies stored messages, or sends messages whose size it has already
+  // checked.
   const source = call?.principal?.kind === "peer" ? "copy" : "trilog";
   const response = await appendLarge(
     partition,
@@ -208,7 +214,10 @@ export async function appendChecked(
     : produceResponse.decode(response);
 }
 
-/** The batches of streams are not opened again, which would double the cost of decompressing them. */
+/**
+ * Returns null unless a user writes to the topic of a queue. Checking the batches of streams for
+ * reruns would mean decompressing them a second time.
+ */
 function copierOfQueue(partition: ServedPartition, sender: Principal | null): RerunCopier | null {
   return sender?.kind === "user" && partition.isUntilDone()
     ? rerunCopierFor(partition, sender)

@@ -1,4 +1,4 @@
-/** This module validates a job, for the library and for the HTTP API. */
+/** A job is validated and turned into a message here, for both the library and the HTTP API. */
 
 import { pooledUtf8 } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
@@ -12,7 +12,9 @@ import { headerList, jobValue, validJobId, withJobHeaders } from "./job_message.
 import { choiceOption, requireKnownOptions } from "../options.ts";
 import { copyMessage, type EncodedMessage, encodeMessage } from "../producer/outgoing.ts";
 
-/** The default time for which the client retries the jobs that no producer sends. */
+/**
+ * How long the client retries a job that is sent without a producer, unless the call has a timeout.
+ */
 export const DELIVERY_MS = 30_000;
 
 export const OPTION_NAMES: readonly (keyof EnqueueOptions)[] = [
@@ -30,7 +32,7 @@ export interface EnqueueAccess extends JobIdAccess, Audience {
   /** Refreshes the metadata of the topics in use. */
   latestMetadata?(): Promise<void>;
   readonly backlog?: JobBacklog;
-  /** The option of the client. */
+  /** The client's option `timeoutMs`. */
   readonly timeoutMs?: number | undefined;
 }
 

@@ -1,4 +1,7 @@
-/** This module defines the handle through which an application follows one job. */
+/**
+ * A handle lets an application follow one job: it reads the job's status, waits for its result, and
+ * sends it signals.
+ */
 
 import type { Clock } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
@@ -103,7 +106,7 @@ type HandleAccess = OriginAccess & { newRequestId(): string };
 export interface HandleSource<Result> {
   /** The client that has created the handle. */
   readonly owner: HandleAccess;
-  /** Its view of the cluster in which the target names the job. */
+  /** The client for the cluster in which `target` refers to the job. It changes after a restore. */
   readonly client: HandleAccess;
   readonly group: string;
   readonly target: JobTarget;
@@ -264,12 +267,15 @@ export class AddedJob<Result = unknown> extends JobHandle<Result> {
     super(source);
     this.address = address;
     this.duplicate = duplicate;
-    // A web server will return the job as JSON, or log it.
+    // Hide the internal state, because applications serialize this object as JSON or log it.
     Object.defineProperty(this, "source", { enumerable: false });
   }
 }
 
-/** Returns a function that returns the given bounds at first, and from then on what is left of them. */
+/**
+ * Returns a function that gives the bounds of a wait. Its first call returns them unchanged, and
+ * later calls subtract the time that has passed.
+ */
 function remainderOf(bounds: WaitBounds, clock: Clock): () => WaitBounds {
   let endMs: number | null = null;
   return () => {

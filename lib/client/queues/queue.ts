@@ -1,4 +1,4 @@
-/** This module defines the queue, which joins a topic and its work group under one name. */
+/** A queue joins a topic and its work group under one name. */
 
 import { sentenceOf, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { sentence } from "../../base/text/sentence.ts";
@@ -82,7 +82,8 @@ export class Queue<
    * and await the first call before you make the second.
    */
   async add(data: Input, options: AddOptions & DeadlineOptions = {}): Promise<AddedJob<Result>> {
-    // A call in BullMQ's form could otherwise store the name as the input, and lose the real input.
+    // BullMQ's `add(name, data, options)` would otherwise store the name as the input, and lose the
+    // real input.
     if (arguments.length > 2) {
       const reason = "a job has no name. Call queue.add(input, options)";
       throw new TrilogError("invalid_argument", `Cannot add a job with three arguments: ${reason}`);
@@ -186,9 +187,9 @@ export class Queue<
   }
 
   /**
-   * Describes a job of this queue for `job.children`. This queue must be a workflow or have steps
-   * too. A starting worker warns if it has not, provided that it recognises the queue by the name of
-   * a variable in its handler's own code.
+   * Describes a job of this queue for `job.children`. This queue must also be a workflow or have
+   * steps. If it has none, a worker warns when it starts, but only if its handler's own code refers
+   * to the queue by a variable with the queue's name.
    */
   child(data: Input, options: SendOptions = {}): ChildJob<Result> {
     const { name: queue, setup, options: { output } } = this;
@@ -201,7 +202,8 @@ export class Queue<
   }
 
   /**
-   * The coordinator sends a job's messages, so no error tells this object of a deletion.
+   * Creates the queue before a job sends to it. The coordinator sends a job's messages, so this
+   * object gets no error that would tell it that the queue was deleted.
    *
    * @internal
    */
@@ -230,17 +232,17 @@ export class Queue<
       if (toTrilogError(thrown).code !== "no_such_group") throw thrown;
       return { workers: [], topics: [], settings: null };
     });
-    // The finished jobs of the other topics would run again.
+    // If the group also read other topics, deleting it would make their finished jobs run again.
     this.setup.requireNoOtherTopic("delete", topics);
     if (workers.length > 0) {
       const reason =
         "stop its workers first. A dead worker counts as running until its lease expires";
       throw new TrilogError("group_not_empty", `Cannot delete queue ${name}: ${reason}`);
     }
-    // The topic comes first. If it remained without its group, the finished jobs could run again.
+    // Delete the topic first. If it remained without its group, the finished jobs could run again.
     const hadTopic = await client.deleteTopic(name);
     this.setup.reset();
-    // The group comes last, because a repeated call finds the history in its settings.
+    // Delete the group last, because a repeated call finds the history's topics in its settings.
     const deleteRest = async () => {
       for (const topic of ownHistoryTopics(name, settings?.history)) {
         await client.deleteTopic(topic);

@@ -1,5 +1,5 @@
 /**
- * This module handles a worker's communication with its group's coordinator. It prefetches jobs,
+ * The prefetcher handles a worker's communication with its group's coordinator. It prefetches jobs,
  * reports their outcomes, and renews their leases while they are being processed.
  */
 
@@ -105,7 +105,10 @@ const MAX_RESULTS = 5_000;
 const MAX_REPORT_BYTES = 500 * 1024;
 const ERROR_BYTES = 2_048;
 const DEFAULT_RETRIES = 12;
-/** How long the first jobs wait until their worker knows which attempt is their last. */
+/**
+ * How long the first jobs wait while the worker asks an older server for the number of retries,
+ * which tells a handler whether its attempt is the last.
+ */
 const RETRIES_WAIT_MS = 500;
 const WARNING_INTERVAL_MS = 3_600_000;
 const NO_MESSAGES: readonly SentMessage[] = [];
@@ -152,7 +155,10 @@ export class JobPrefetcher {
   private isFetching = false;
   private mayHaveMissedJobs = false;
   private isReporting = false;
-  /** The turn of the event loop that interrupts a series of quick jobs, or null if there is none. */
+  /**
+   * While a series of quick jobs pauses to let the event loop run, this resolves at the end of the
+   * pause. It is null otherwise.
+   */
   private interruption: Promise<void> | null = null;
   /**
    * The number of jobs to fetch at a time. It doubles if the last jobs were used up quickly and
@@ -160,7 +166,7 @@ export class JobPrefetcher {
    * disables prefetching.
    */
   private window = 1;
-  /** It exists while the group has the setting `perKey`. */
+  /** It is null unless the group has the setting `perKey`. */
   private fairPrefetch: FairPrefetch | null = null;
   private fetchedMs = 0;
   /** Whether the last fetch returned as many jobs as it requested. */
@@ -298,7 +304,8 @@ export class JobPrefetcher {
       try {
         return this.start(delivered, job, read.texts);
       } catch (thrown) {
-        // A coordinator never sees a large value whole, so only a worker can find that it is no JSON.
+        // The coordinator receives a large value only in pieces, so only a worker can find out that
+        // it is not valid JSON.
         return reject(
           `Cannot read the values of the job's steps: ${toTrilogError(thrown).message}`,
         );
@@ -377,7 +384,10 @@ export class JobPrefetcher {
     await this.access.logWriter?.flush();
   }
 
-  /** Returns each started job once whose outcome a stop has failed to report. */
+  /**
+   * Returns the started jobs whose outcomes could not be reported before the worker stopped. Each
+   * job is returned only once.
+   */
   takeUnreported(): Job[] {
     const jobs = [...this.unreported].flatMap(({ started }) => started ?? []);
     this.unreported.clear();
@@ -598,7 +608,8 @@ export class JobPrefetcher {
       });
     };
     this.clock.nextTurn(() => {
-      // The outcomes of the rest of the series would otherwise need a second request.
+      // If a series of quick jobs has only paused, wait for the rest, so that one request reports
+      // all their outcomes.
       if (this.interruption === null) send();
       else void this.interruption.then(() => this.clock.nextTurn(send));
     });
@@ -608,7 +619,8 @@ export class JobPrefetcher {
     let bytes = 0;
     const end = this.pendingOutcomes.findIndex(({ error, completion }, at) => {
       bytes += error === null ? utf8Length(completion?.value ?? "") : ERROR_BYTES;
-      // Messages count twice, which also bounds the number of values in the frame.
+      // Count the bytes of messages twice, which also keeps the number of values in the frame
+      // within its limit.
       bytes += 2 * bytesOfAllSent(completion?.messages);
       return at === MAX_RESULTS || (at > 0 && bytes > MAX_REPORT_BYTES);
     });
@@ -807,7 +819,8 @@ export class JobPrefetcher {
    * worker has.
    */
   private check(): void {
-    // A busy worker has no request that would fail, and its timer would keep the process alive.
+    // A worker whose slots are all busy sends no request, so it would not notice that its client
+    // was closed, and this timer would keep the process alive.
     if (this.access.isClosed) return this.endWithClient();
     if (this.leasedJobs.size === 0) {
       this.checkTimer?.cancel();

@@ -1,6 +1,6 @@
 /**
- * This module runs a handler function for the jobs of a work group (`client.process`). The result
- * of the handler decides the outcome of each job.
+ * A job processor runs a handler function for the jobs of a work group (`client.process`). The
+ * result of the handler decides the outcome of each job.
  */
 
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
@@ -86,7 +86,10 @@ const DEFAULT_GRACE_MS = 30_000;
  * worker permanently.
  */
 const TIMEOUT_GRACE_MS = 1_000;
-/** A process may learn that a signal has ended its command before it handles that signal itself. */
+/**
+ * Ctrl-C also reaches a handler's child processes, and their exit may be noticed before the
+ * worker's own signal. This is how long the worker waits for that signal.
+ */
 const SIGNAL_DELAY_MS = 100;
 
 function defaultGraceMs(): number {
@@ -249,7 +252,10 @@ export class JobProcessor {
     return this.stopWithin(this.signalTimers = this.startGracePeriod(defaultGraceMs()));
   }
 
-  /** Workflows start no new step in its second half, and all jobs are released at its end. */
+  /**
+   * In the second half of the grace period, workflows start no new step. At its end, all running
+   * jobs are released.
+   */
   private startGracePeriod(graceMs: number): Timer[] {
     return [
       afterLongDelay(this.clock, Math.floor(graceMs / 2), () => {
@@ -365,13 +371,15 @@ export class JobProcessor {
    * outcome. If an outcome cannot be reported, the job is delivered again when its lease expires.
    */
   private async handle(job: Job): Promise<void> {
-    // Jobs that arrive together start in one turn, so their handlers' times would add up.
+    // Jobs that arrive together start in one event-loop turn. Yield between them, or their handlers
+    // would block the event loop for the sum of their times.
     let hasWaited = false;
     for (let turn; this.running.size > 1 && (turn = this.clock.yieldIfBusy?.());) {
       job.timeout?.cancel();
       hasWaited = true;
       await turn;
-      // The coordinator counts the timeout from the delivery, and allows only for a short wait.
+      // Release a job that has waited too long to start, because the coordinator counts its timeout
+      // from the delivery.
       const isLate = job.timeout !== null &&
         this.clock.monotonicMs() - job.timeout.sinceMs >= RELEASE_UNSTARTED_AFTER_MS;
       if (isLate || job.isAborted) {

@@ -1,6 +1,6 @@
 /**
- * This module encodes and decodes frames, without any I/O. A frame is a 4-byte big-endian length
- * followed by that many bytes of MessagePack. DESIGN.md lists the size limits.
+ * A frame is a 4-byte big-endian length followed by that many bytes of MessagePack. The encoder and
+ * the decoder perform no I/O. DESIGN.md lists the size limits.
  */
 
 import { acquireBuffer, releaseBuffer } from "../../base/encoding/buffer_pool.ts";

@@ -1,7 +1,7 @@
 /**
- * This module implements the single listening port that a process uses for both peers and clients.
- * It accepts connections, performs the handshake, and routes each frame to the replicas or the RPC
- * methods of the process. Invalid input can only close the connection that sent it.
+ * A process listens on a single port for both peers and clients. The multiplexer accepts
+ * connections, performs the handshake, and routes each frame to the replicas or the RPC methods of
+ * the process. Invalid input can only close the connection that sent it.
  */
 
 import { AssertionError } from "../../base/assert.ts";
@@ -74,7 +74,10 @@ export interface MuxOptions extends PortIdentity {
 
 /** The delay after a failed accept, which usually means that no file descriptors are left. */
 const ACCEPT_RETRY_MS = 50;
-/** While connections keep arriving, the runtime would read nothing from the open ones. */
+/**
+ * The event loop gets a turn after this many accepts. Otherwise a flood of new connections would
+ * keep the runtime from reading the open ones.
+ */
 const ACCEPTS_PER_TURN = 32;
 /** A peer's connection is closed after this long without a ping. Peers ping once per second. */
 const PING_TIMEOUT_MS = 10_000;
@@ -410,7 +413,10 @@ export class Mux {
     this.dropEarlierStarts(identity);
   }
 
-  /** An empty node admits the servers of every cluster, so it closes those of others when it has one. */
+  /**
+   * Closes the connections of servers from other clusters. A node accepts them while it has no
+   * cluster, so this is called when it joins one.
+   */
   dropOtherClusters(cluster: string): void {
     const reason = closeError("connection_closed", "this node has entered another cluster");
     for (const [connection, { role, clusterId }] of [...this.admitted]) {

@@ -1,5 +1,5 @@
 /**
- * This module implements the socket interfaces with the operating system's TCP. It uses
+ * The operating system's TCP implements the socket interfaces here. The listener uses
  * `Deno.listen`, because `node:net` is 25 % slower for this workload.
  */
 

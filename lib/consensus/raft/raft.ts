@@ -1,8 +1,8 @@
 /**
- * This module is the interface of the Raft core. All input goes through {@link Raft.step}, and all
- * output comes from {@link Raft.takeReady}. The core is pure and synchronous, so the same inputs,
- * times and random source give the same outputs. DESIGN.md in this folder explains the design
- * decisions.
+ * The class `Raft` is the interface of the Raft core. All input goes through {@link Raft.step}, and
+ * all output comes from {@link Raft.takeReady}. The core is pure and synchronous, so the same
+ * inputs, times and random source give the same outputs. DESIGN.md in this folder explains the
+ * design decisions.
  *
  * The host is the code that drives the core and performs its I/O.
  */

@@ -1,9 +1,8 @@
 /**
- * This module creates and opens segment files. A segment consists of the preamble (file_format.ts),
- * a header record, and further records in append order. It is written under a temporary name,
- * synced and renamed, and then its directory is synced. Under its final name, its header is
- * therefore always complete. A closed segment is never modified. A repair replaces it with a new
- * file in the same way.
+ * A segment is one file of a log. It consists of the preamble (file_format.ts), a header record,
+ * and further records in append order. It is written under a temporary name, synced and renamed,
+ * and then its directory is synced. Under its final name, its header is therefore always complete.
+ * A closed segment is never modified. A repair replaces it with a new file in the same way.
  */
 
 import { assert } from "../../base/assert.ts";

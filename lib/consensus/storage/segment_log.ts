@@ -1,12 +1,13 @@
 /**
- * This module stores the log of one Raft group in segment files. See segment.ts and record.ts for
- * the format, and recovery_plan.ts for recovery. One `append` is one write. Each record states how
- * much of its segment was known to be synced. A segment is synced before its successor gets its
- * final name.
+ * The log of one Raft group is stored in segment files. See segment.ts and record.ts for the
+ * format, and recovery_plan.ts for recovery. One `append` is one write. Each record states how much
+ * of its segment was known to be synced. A segment is synced before its successor gets its final
+ * name.
  *
  * On a full disk, entries are refused if there is no space for the `reserve` file, which holds disk
- * space for emergencies, and no spare file can take its place (reserve.ts). The reserve is deleted to
- * make space for the term and vote, a base record, or the new segment after an installed snapshot.
+ * space for emergencies, and no spare file can take its place (reserve.ts). The reserve is deleted
+ * to make space for the term and vote, a base record, or the new segment after an installed
+ * snapshot.
  *
  * Trimming is safe against crashes because the base record is synced before the first file is
  * removed. Files are removed oldest first. Opening the log ignores and removes all segments before
@@ -85,8 +86,9 @@ export function openSegmentLog(disk: Disk, options: SegmentLogOptions): LogStore
 const writer = new RecordWriter();
 
 /**
- * A roll by age cannot wait if the new entry is this much later than both the roll's due time and
- * the last entry. A segment is deleted only when its last entry has expired.
+ * A segment that is too old is normally closed at a convenient time. It is closed at once if a new
+ * entry is this much later than both that due time and the last entry, because the entry would
+ * delay the deletion of the whole segment.
  */
 const MAX_ROLL_DELAY_MS = 60_000;
 const UNPACED: RollPacing = { onRollDue: (roll) => roll() };
@@ -519,7 +521,7 @@ class SegmentLog implements LogStore {
     this.dropUnusedSegments();
   }
 
-  /** The next trim removes a segment that another program has open. */
+  /** Stops at a segment that another program has open. The next trim removes that one. */
   private dropUnusedSegments(): void {
     while (unlessInUse(() => this.dropSegment(), () => false));
   }
@@ -597,7 +599,8 @@ class SegmentLog implements LogStore {
     this.commit.check();
     const { segment, segmentFile, synced } = this.active;
     return this.orPoison(() => {
-      // A mark beyond the end of the file would look like corruption to `verify`.
+      // Write buffered data first, because `verify` would treat a sync mark beyond the end of the
+      // file as corruption.
       if (!tryWrite(() => segment.file.flushBuffer?.())) return false;
       return this.syncMark.write(segmentFile.number, synced);
     });

@@ -1,8 +1,8 @@
 /**
- * This module implements the coordinator of work groups, which delivers jobs and records their
- * outcomes. It works in dispatch rounds. Each round writes all reported outcomes and new deliveries
- * as one log entry. Jobs are sent to workers only after that entry is committed, so no other leader
- * can deliver the same jobs. `dispatch/early_delivery.ts` describes the one exception.
+ * The coordinator of work groups delivers jobs and records their outcomes. It works in dispatch
+ * rounds. Each round writes all reported outcomes and new deliveries as one log entry. Jobs are
+ * sent to workers only after that entry is committed, so no other leader can deliver the same jobs.
+ * `dispatch/early_delivery.ts` describes the one exception.
  *
  * A coordinator exists for one term as leader. Its in-memory state (leases and the supply of jobs)
  * can be rebuilt from the replicated tables. The supply is discarded whenever an entry cannot be
@@ -56,7 +56,10 @@ export interface WorkGroupCoordinatorOptions extends AssemblyOptions {
     | undefined;
 }
 
-/** Gets a round before its entry is proposed. The result is called if the leader commits it. */
+/**
+ * Is called with a round before its entry is proposed. The function that it returns is called if
+ * this leader commits the entry.
+ */
 export type RoundObserver = (round: Round) => () => void;
 
 /** Changes that the coordinator or an administrator makes, rather than a worker. */
@@ -85,13 +88,22 @@ export class WorkGroupCoordinator extends CoordinatorAssembly<WorkGroupCoordinat
   private isRequested = false;
   private scheduled = false;
   private stopped = false;
-  /** The revision that the state machine has if only rounds have changed it since the last check. */
+  /**
+   * The state machine's revision after the last check and this coordinator's rounds. Any other
+   * value shows that something else has changed the state.
+   */
   private knownRevision = -1;
-  /** Whether a sweep is still needed if the last group has been deleted. */
+  /**
+   * Whether there was work at the last check. One more sweep is then needed after the last group
+   * has been deleted.
+   */
   private hadWork = false;
   /** Whether the last round had many requests. */
   private wasBusyRound = false;
-  /** Whether the writes of steps left no room for the first request in the last round. */
+  /**
+   * Whether the writes of steps filled the last round's entry, so that not even the first request
+   * of a worker fitted.
+   */
   private wereRequestsDisplaced = false;
   private readonly observer: RoundObserver | undefined;
 
@@ -136,8 +148,9 @@ export class WorkGroupCoordinator extends CoordinatorAssembly<WorkGroupCoordinat
   }
 
   /**
-   * Proposes an entry with the rate counters for the next leader, or returns null if none is needed.
-   * A failure is only logged, because that leader then starts as after a failover.
+   * Proposes an entry with the rate counters for the next leader, or returns null if none is
+   * needed. A failure is only logged, because that leader then starts with empty token buckets, as
+   * after a failover.
    */
   passRates(roomBytes: number): Promise<unknown> | null {
     const { level, isOver } = this.options;
@@ -225,7 +238,10 @@ export class WorkGroupCoordinator extends CoordinatorAssembly<WorkGroupCoordinat
     return { counts, partitions };
   }
 
-  /** Returns the share partitions with due jobs that have found no room in the lines of their keys. */
+  /**
+   * Returns the share partitions with due jobs that did not fit into the per-key lines, which have
+   * a memory limit.
+   */
   fullLinesOf(name: string): SharePartition[] {
     return this.options.machine.sharePartitionsOf(name)
       .filter((sharePartition) => this.supply.hasFullLines(sharePartition));
@@ -430,7 +446,10 @@ export class WorkGroupCoordinator extends CoordinatorAssembly<WorkGroupCoordinat
     if (earlyId > 0 && !round.changes.isEmpty) this.responses.respondEarly(earlyId);
   }
 
-  /** Drops the supply of feature level 2 once the log has level 3. Call it only between rounds. */
+  /**
+   * Switches from the job source of feature level 2 to the current one once the log has level 3.
+   * Call it only between rounds.
+   */
   private followLevel(): void {
     if (this.source === this.supply) return;
     if (this.options.level() < JOB_SCAN_LEVEL) return this.supply.noteSecondLevel();
@@ -496,7 +515,8 @@ export class WorkGroupCoordinator extends CoordinatorAssembly<WorkGroupCoordinat
     for (const { reject } of [...requests, ...this.queues.waitingRequests.splice(0)]) {
       reject(thrown);
     }
-    // A new request may report an early delivery of that entry, which only its retry would adopt.
+    // Reject the new requests too. One of them may report a job that the failed entry delivered
+    // early, and that report is accepted only when the worker retries it.
     if (this.early.endRound(false)) {
       this.queues.newRequests.splice(0).forEach((one) => one.reject(thrown));
     }

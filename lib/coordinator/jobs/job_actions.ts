@@ -1,4 +1,4 @@
-/** PURE. This module turns an operator's request to retry or cancel jobs into changes. */
+/** PURE. An operator's request to retry or cancel jobs becomes changes of the job table here. */
 
 import type { LogMs } from "../../base/time/time_kinds.ts";
 import type { changeJobsMethod } from "../../protocol/jobs/jobs.ts";
@@ -10,7 +10,10 @@ import { type JobRange, spanValueOf } from "./table/job_states.ts";
 import { isVersioned, lifetimeOf } from "../workflows/job_record.ts";
 import type { RecordTable } from "../workflows/record_table.ts";
 
-/** A suspended job only runs its handler again, which repeats the wait unless a deployment has removed it. */
+/**
+ * The change that a retry makes in each state. A suspended job is only woken, and its handler then
+ * repeats the wait unless a deployment has removed it.
+ */
 const RETRY_KINDS: Readonly<Record<string, ChangeKind>> = {
   dead: "revive",
   delayed: "defer",
@@ -67,7 +70,10 @@ export function applyAction(
   return counts;
 }
 
-/** Gives each job with a version a range of its own, because its record decides what happens to it. */
+/**
+ * Splits ranges so that each job with a version is alone in its range, because what happens to such
+ * a job depends on its own record.
+ */
 export function* separatingVersioned(
   records: RecordTable,
   sharePartition: number,
@@ -85,8 +91,9 @@ export function* separatingVersioned(
 }
 
 /**
- * Blocks the jobs of an ordered group in the entry that revives them. They would otherwise be
- * waiting after a delivery, which is a claim to their keys. It needs feature level 3.
+ * In an ordered group, blocks retried dead jobs in the same entry that revives them. Otherwise they
+ * would count as delivered and waiting, which would give them their keys ahead of other jobs. It
+ * needs feature level 3.
  */
 export function blockRevived(
   { ordered }: WorkGroup["settings"],

@@ -1,11 +1,11 @@
 /**
- * This module serves SQS requests in the dispatch rounds of a work group coordinator. Each message
- * of a queue is a job, which a receive makes invisible and a deletion finishes.
+ * SQS requests are served in the dispatch rounds of a work group coordinator. Each message of a
+ * queue is a job, which a receive makes invisible and a deletion finishes.
  *
  * A poll is a receive request that may wait for messages. With each message it gets a receipt
  * (Amazon's receipt handle), with which the receiver can delete the message or change its
- * visibility timeout. The end of that timeout is replicated, so this module needs to track only the
- * requests in progress.
+ * visibility timeout. The end of that timeout is replicated, so the dispatcher needs to track only
+ * the requests in progress.
  */
 
 import { TrilogError } from "../../base/errors.ts";
@@ -106,7 +106,8 @@ export class SqsDispatcher {
     if (this.stopReason !== null) return Promise.reject(this.stopReason);
     return new Promise((resolve, reject) => {
       const arrivedMs = this.options.clock.monotonicMs();
-      // While one poll is waiting, the scan follows the end of the queue anyway.
+      // If another poll is already waiting, the scan is at the end of the queue, so this one need
+      // not look up the end offsets.
       const isFollowed = request.maxWaitMs > 0 && this.waiting.get(request.group)?.[0].hasSeenAll;
       const state = { hasSeenAll: false, hasGivenUp: false, picked: [] };
       const ends = isFollowed ? "known" : "unknown";
@@ -122,7 +123,10 @@ export class SqsDispatcher {
     });
   }
 
-  /** `supersedes` is the id of a receive request that can no longer claim its messages afterwards. */
+  /**
+   * `supersedes` is the id of an earlier receive request. After this change, a retry of that
+   * request no longer returns the same messages.
+   */
   change(
     group: string,
     changes: readonly MessageChange[],
@@ -224,7 +228,7 @@ export class SqsDispatcher {
     for (const name of this.waiting.keys()) this.endFinishedPolls(name);
   }
 
-  /** No event tells a poll that its caller has left. */
+  /** Polls are checked periodically, because no event reports that a caller has disconnected. */
   dueInMs(): number {
     if (this.waiting.size === 0) return Infinity;
     return this.arePollsCaughtUp ? RELAXED_CHECK_MS : MIN_CHECK_INTERVAL_MS;
@@ -258,8 +262,8 @@ export class SqsDispatcher {
         reject(new TrilogError("topic_replaced", message));
         return true;
       }
-      // If the poll has given up on a message, it waits while that message is copied to the
-      // dead-letter queue, because the caller may look for the message there next.
+      // If the poll has found a message that was received too often, it waits while that message is
+      // copied to the dead-letter queue, because the caller may look for the message there next.
       const isSettled = hasSeenAll && !(hasGivenUp && isCopying());
       const waitMs = Math.max(request.maxWaitMs, isSettled ? 0 : CATCH_UP_MS);
       if (nowMs - arrivedMs < waitMs && !request.isCancelled()) return false;
@@ -287,7 +291,8 @@ export class SqsDispatcher {
     let mayHaveMore = true;
     for (const poll of polls) {
       const { request } = poll;
-      // A poll that has already waited takes what there is, so that its latency stays low.
+      // A new poll waits briefly for the scan to catch up. One that has already waited takes the
+      // messages that are available, to keep its latency low.
       const isBehind = !poll.hasSeenAll && (poll.ends !== "known" || hasBacklog) &&
         nowMs - poll.arrivedMs < CATCH_UP_MS / 2;
       if (isBehind && !(mayHaveMore && picker.has(request.maxMessages))) continue;

@@ -1,6 +1,6 @@
 /**
- * MACHINE. This module handles the endings of jobs in groups with steps. In the entry that ends a
- * job, it puts the job's messages, its outcome and the notice for its parent into the outbox.
+ * MACHINE. When a job in a group with steps ends, the same log entry puts the job's messages, its
+ * outcome and the notice for its parent into the outbox.
  */
 
 import { utf8 } from "../../base/encoding/bytes.ts";
@@ -63,7 +63,7 @@ export function recordEndings(
   const cancelsDead = kind === "cancel" && context.level >= DEAD_CHILDREN_LEVEL;
   for (const jobs of table.list(from, to)) {
     if (changedJob(jobs, change, entry) === null) continue;
-    // A dead job has sent its outcome, and removing it from the list adds no further one.
+    // A dead job sent its outcome when it died, so its later removal sends no second outcome.
     const wasDead = jobs.state === "dead" || jobs.state === "copied";
     if (isDeath) cleanUpDead(context, owner, jobs);
     if (!wasDead) reportAll(context, entry, owner, jobs, state, change.successor);
@@ -83,7 +83,10 @@ export function recordEndings(
   }
 }
 
-/** Sends the messages that are due at a death. Their job cannot be retried, so its parent is told. */
+/**
+ * Sends the clean-up messages with `ifDead` of jobs that have just died. Such a job can no longer
+ * be retried, so its parent is notified too.
+ */
 function cleanUpDead(context: StepContext, owner: SharePartition, { from, to }: JobRange): void {
   const { records } = context.state;
   for (const record of records.within(owner.number, from, to)) {
@@ -122,7 +125,10 @@ function reportAll(
   }
 }
 
-/** Tells the parents that wait for some dead jobs that those can no longer be retried. */
+/**
+ * When dead jobs are removed, tells the parents that were waiting for their retry that it will not
+ * come.
+ */
 function reportRemovals(
   { state: machine, level }: StepContext,
   owner: SharePartition,
@@ -205,7 +211,8 @@ export function removeRecords(
   owner: SharePartition,
   rescannedFrom: number,
 ): void {
-  // An unfinished restore can be repeated, and a notice would then end the jobs that it restores.
+  // Send no notices during a restore. It may be repeated, and a notice would then end the jobs that
+  // it restores.
   if (state.outbox.withheld.topics.has(owner.topic)) return state.records.deleteAll(owner.number);
   for (const { link, offset } of deleteRecords(state, owner, 0, Infinity)) {
     if (link === null || offset >= rescannedFrom) continue;

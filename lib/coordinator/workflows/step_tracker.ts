@@ -1,6 +1,7 @@
 /**
- * This module is the leader's part of steps. It checks the limits of a record, adds steps and signals
- * to the entries of dispatch rounds, and reads the responses from the committed state.
+ * The step tracker does the leader's work for steps. It checks the limits of a job record, adds
+ * steps and signals to the entries of dispatch rounds, and reads the responses from the committed
+ * state.
  */
 
 import { type ErrorCode, TrilogError } from "../../base/errors.ts";
@@ -120,8 +121,9 @@ export class StepTracker {
   }
 
   /**
-   * Responds to the writes of a round. It adds the changes that the entry has caused to those that it
-   * named, so that leases, key locks and waiting callers follow them.
+   * Responds to the writes of a round. It adds the changes that resulted from applying the entry to
+   * those that the entry listed, so that leases, key locks and waiting callers are updated for
+   * both.
    */
   onCommitted(changes: JobChanges): void {
     for (const [sharePartition, change] of this.derived.splice(0)) {
@@ -135,7 +137,8 @@ export class StepTracker {
     if (knowsSteps || maxJobs === 0 || !hasSteps(this.options.machine, group)) return;
     const reason = "its jobs have steps, which this worker would ignore. Use trilog's current " +
       "client library or its HTTP API";
-    // Workers take `unsupported_version` for an upgrade in progress, and would retry for ever.
+    // Do not use `unsupported_version`, which workers treat as an upgrade in progress, and retry
+    // for ever.
     throw new TrilogError(
       "invalid_argument",
       sentence`Cannot work as ${groupNoun(group)}: ${reason}`,
@@ -153,7 +156,7 @@ export class StepTracker {
     throw new TrilogError("unavailable", `Cannot cancel jobs: ${reason}`);
   }
 
-  /** Throws if a reset would discard steps, which would then run again, or signals. */
+  /** Throws if a reset would discard signals, or stored steps, which would then run again. */
   requireNoBegunJobs(group: string, sharePartitions: readonly SharePartition[]): void {
     const { records } = this.options.machine;
     const count = sharePartitions.reduce(
@@ -235,10 +238,12 @@ export class StepTracker {
       if (refusal !== null) return () => refusal;
       if (largeValue !== null) this.values.finishUpload(request, entry);
       const wake = wakeRequestOf(this.options.machine.records.get(sharePartition, offset), request);
-      // The signal stays stored, so a job that it made dead would die again after every retry.
+      // Skip the wake-up if storing it would exceed the job's limits. The signal stays stored, so
+      // the job would otherwise die again after every retry.
       const wakes = wake !== null && this.growth.excessOf(wake, round) === null;
       if (wake !== null && !wakes) round.marks?.reach("wake_without_room");
-      // A write that seems to be fenced is made too, because only its entry proves the leadership.
+      // Add the write even if its delivery seems to have ended. Only a committed entry proves that
+      // this coordinator is still the leader, and so that its state is current.
       for (const one of wakes ? [wake, { ...request, forMs: 0 }] : [request]) {
         round.changes.steps.add("writes", writeOf(one, origin, largeValue, round, this.options));
       }
@@ -265,7 +270,8 @@ export class StepTracker {
         isWokenBy(machine.records.get(sharePartition, offset), signal.name);
       if (wakes) round.changes.add(sharePartition, "wake", offset, offset + 1);
       return () => {
-        // A repetition in the same round may have taken the last room.
+        // Check for success first, because a duplicate of this request in the same round may have
+        // stored the signal and used the last capacity.
         if (wasStored || isStored()) return "stored" as const;
         if (isLate()) return "late" as const;
         if (problem !== null) return new TrilogError("storage_full", problem, { retryable: false });
@@ -318,7 +324,8 @@ export class StepTracker {
     }
     if (excess === null) return lacksValue && !stored ? defer(UPLOAD_NEEDED) : null;
     if (excess.mayUseDisk) {
-      // The values of the other writes can be moved only once they are in the record.
+      // Other writes of this round are not in the record yet, so their values cannot be moved to
+      // the disk until it has ended.
       const isBusy = this.growth.hasOtherWrites(request, round);
       const deferral = this.values.makeRoom(request) ?? (isBusy ? RECORD_BUSY : null);
       if (deferral !== null) return defer(deferral);

@@ -1,4 +1,7 @@
-/** MACHINE. This module applies the steps, cursors, waits and restarts of running jobs. */
+/**
+ * MACHINE. A running job writes steps, cursors, waits and restarts, which these functions apply to
+ * its record.
+ */
 
 import { STABLE_SENT_KEYS_LEVEL } from "../../base/levels.ts";
 import { MAX_JOB_TIME_MS } from "../../protocol/jobs/delays.ts";
@@ -84,7 +87,10 @@ export function applyMove({ state: { records } }: StepContext, moved: MovedValue
   records.set(withStep(record!, { ...step, value: null, largeValue }));
 }
 
-/** Stores a worker's version. Its write also shows that its handler matches the record. */
+/**
+ * Stores the version of the worker that writes. It also clears a stored mismatch, because a write
+ * shows that the handler matches the record.
+ */
 function withWorker(record: JobRecord, version: number): JobRecord {
   const { version: stored, highestVersion, mismatch } = lifetimeOf(record);
   const matched = mismatch === null ? record : withLifetime(record, { mismatch: null });
@@ -100,7 +106,10 @@ function withEndMessages(record: JobRecord, { endMessages }: StepWrite): JobReco
   return withLifetime(record, { endMessages: [...lifetimeOf(record).endMessages, ...endMessages] });
 }
 
-/** Begins a job again with a new state. Like an ending, it cancels the job's open children. */
+/**
+ * Begins a job again with a new state (continue-as-new). As when a job ends, its open children are
+ * cancelled.
+ */
 function applyRestart(
   context: StepContext,
   owner: SharePartition,
@@ -122,7 +131,10 @@ function applyRestart(
   context.change(owner, "release", offset, { delivery });
 }
 
-/** It must precede the change that ends the delivery. */
+/**
+ * Stores whether the handler matches the job's steps. It must precede the change that ends the
+ * delivery.
+ */
 export function applyMismatch(context: StepContext, write: MismatchWrite): void {
   const record = runningJobOf(context, write)?.record;
   if (record) context.state.records.set(withLifetime(record, { mismatch: write.mismatch }));
@@ -168,7 +180,10 @@ function withEnd(
   };
 }
 
-/** A save that its worker has given up and repeated can still arrive, even after later ones. */
+/**
+ * Whether a later save has already been applied. A request that the worker has given up on and
+ * repeated can still arrive, even after later saves.
+ */
 function isOvertaken({ delivery, sequence }: StepWrite, { lastSave }: StoredStep): boolean {
   return sequence > 0 && lastSave?.delivery === delivery && lastSave.sequence >= sequence;
 }
@@ -232,7 +247,7 @@ function applyWait(
     record = withFields(record, { signals: record.signals.filter((other) => other !== signal) });
   }
   if (step.children?.length && step.untilMs !== null) {
-    // A write whose deadline has passed ends the wait early, which is how the wake signal does.
+    // A write with an earlier deadline shortens the wait. The wake signal uses this to end a wait.
     const overdue = { ...step, untilMs: Math.min(step.untilMs, write.untilMs ?? Infinity) };
     if (hasTimedOut(context, overdue)) {
       return cancelChildren(context, owner, record, overdue, write);
@@ -266,8 +281,9 @@ function cancelChildren(
 }
 
 /**
- * Closes a wait that the handler has not repeated. One whose deadline has passed is stored as ended,
- * because the handler may still reach it behind a new wait, and must not wait that long again.
+ * Closes an open wait that the handler has not called again. If its deadline has passed, it is
+ * stored as ended, because the handler may still reach it after a new wait, and must not wait that
+ * long again.
  */
 function withoutOpenWait(record: JobRecord, wait: StoredStep, timeMs: number): JobRecord {
   const hasSignal = record.signals.some(({ name }) => wait.signals?.includes(name));
@@ -276,7 +292,10 @@ function withoutOpenWait(record: JobRecord, wait: StoredStep, timeMs: number): J
     : withStep(record, { ...wait, endedAtMs: timeMs });
 }
 
-/** Gives the new due time of suspended jobs to the waits whose deadline was their old one. */
+/**
+ * When suspended jobs get a new due time, moves the deadline of each wait that was to end at the
+ * old one.
+ */
 export function prolongWaits({ state }: StepContext, owner: SharePartition, change: Change): void {
   for (const jobs of owner.table.listIn(["waiting"], change.from, change.to)) {
     for (let offset = jobs.from; jobs.isSuspended && offset < jobs.to; offset += 1) {

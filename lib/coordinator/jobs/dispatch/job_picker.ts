@@ -1,5 +1,5 @@
 /**
- * This module fills one request with jobs from the queues of its share partitions. `rotation.ts`
+ * The job picker fills one request with jobs from the queues of its share partitions. `rotation.ts`
  * decides which priority and which kind of job (new, retried or suspect) is delivered next. Among
  * the partitions that have such jobs, the one that was served longest ago comes first. In a group
  * with the setting `perKey`, the turns of the keys decide instead (`../keys/line.ts`).
@@ -122,9 +122,9 @@ export class JobPicker {
   }
 
   /**
-   * Keeps those queues of each priority whose next keys have the fewest running jobs. A key with slow
-   * retries would otherwise get every second delivery, and so come to occupy every worker. Jobs
-   * without a key keep that share, because the children of all keys are among them.
+   * Within each priority, keeps only the queues whose next keys have the fewest running jobs. A key
+   * with slow retries would otherwise get every second delivery, and so come to occupy every
+   * worker. Jobs without a key are exempt, because they include the children of all keys.
    */
   private withFewestRunning(queues: number): number {
     const keyOf = (number: number) => nextLineOf(this.candidates[number].at(-1)!)!.key;
@@ -156,7 +156,10 @@ export class JobPicker {
     this.available &= ~(1 << number);
   }
 
-  /** Like {@link findHead}, but the partition whose key has the turn comes first, and is awaited. */
+  /**
+   * Like {@link findHead}, but prefers the partition whose key is next in turn, and waits for its
+   * job to be loaded.
+   */
   private findFairHead(number: number): void {
     const queues = this.candidates[number];
     this.heads[number] = null;

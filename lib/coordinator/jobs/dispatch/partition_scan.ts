@@ -1,8 +1,8 @@
 /**
- * This module scans a partition to its end for one work group, whether or not the group has
- * workers. It admits each message, which means that it adds a job with a priority and a due time to
- * the table of job states, and records the messages that retention has deleted. It reads one page
- * at a time, and always continues at the end of the table.
+ * A scan reads a partition to its end for one work group, whether or not the group has workers. It
+ * admits each message, which means that it adds a job with a priority and a due time to the table
+ * of job states, and records the messages that retention has deleted. It reads one page at a time,
+ * and always continues at the end of the table.
  */
 
 import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
@@ -61,9 +61,9 @@ export interface PartitionScanOptions {
   readonly onAdmitted?:
     | ((record: BatchRecord, priority: JobPriority, dueAtMs: number) => void)
     | undefined;
-  /** Called when a read has ended, unless it was a long one that has found nothing. */
+  /** Called when a read has ended, unless it was a long poll that returned no messages. */
   readonly onRead: () => void;
-  /** Called when a long read has found nothing. */
+  /** Called when a long poll has returned no messages. */
   readonly onSilence: () => void;
   readonly onFailed: (thrown: unknown) => void;
 }
@@ -78,18 +78,27 @@ interface ScannedPage {
 
 /** The pause after a read that has found nothing or failed, in a partition without workers. */
 const IDLE_PAUSE_MS = 2_000;
-/** The longest time for which a read waits for messages if nothing else about the partition matters. */
+/**
+ * The longest time for which a read waits for new messages. Such a long read is used only if
+ * nothing else about the partition has to be watched.
+ */
 const LONG_READ_MS = 50_000;
 /** Long reads end at multiples of this time, so that those of many partitions are renewed together. */
 const LONG_READ_STEP_MS = 10_000;
 /** A long read is assumed to return a new message within this time, even across a failover. */
 const MAX_READ_LAG_MS = 3_000;
-/** It is shorter than the interval of sweeps, so that each of them finds a lookup due. */
+/**
+ * The interval between lookups of the partition's start offset. It is shorter than the interval of
+ * sweeps, so that every sweep makes one.
+ */
 const START_LOOKUP_INTERVAL_MS = 900;
 export const READ_RETRY_DELAY_MS = 200;
 /** The bytes that each record uses of the scan's read budget, in addition to its content. */
 const RECORD_COST_BYTES = 16;
-/** In a group that keeps results, one entry loses at most this many jobs, because each gets one. */
+/**
+ * In a group that keeps results, one entry marks at most this many jobs as lost, because each of
+ * them needs a result.
+ */
 const MAX_LOSSES_WITH_RESULTS = 1_000;
 /** The spans that a full table may gain while the scan looks for the children of waiting parents. */
 const RESERVE_SPANS = 1_000_000;
@@ -153,7 +162,10 @@ export class PartitionScan {
     return isNextRange(this.endOffset, this.lostRangesEnd) ? null : this.lostRanges;
   }
 
-  /** A page waits while the debouncer reads keys, and before such a read is repeated. */
+  /**
+   * Whether the page can be admitted. It cannot while the debouncer is reading keys, or is waiting
+   * to repeat that read.
+   */
   private get mayUsePage(): boolean {
     if (this.page === null || this.keysPendingUntilMs === null) return this.page !== null;
     return this.options.clock.monotonicMs() >= this.keysPendingUntilMs;
@@ -245,14 +257,16 @@ export class PartitionScan {
     if (table.isFull) round.marks?.reach("job_table_full");
     if (page === null || !this.mayAdmit) return this.skipTo(this.startOffset, round);
     if (this.awaitsLateKeys(round)) return;
-    // The difference between the two kinds converts the timestamps of messages into log time.
+    // How far log time is ahead of cluster time, which converts the timestamps of messages into log
+    // time.
     const leadMs = nowMs - (round.time.toDate(nowMs, nowMs) as number);
     const results = this.options.resultTable();
     const recordsIds = results.of(group) && results.hasRoomForScannedIds(round.limits);
     if (recordsIds === false) round.marks?.reach("scan_omitted_ids");
     const hasSteps = this.options.settings()?.steps;
     const { fifo, debouncer } = this.options;
-    // In a full table, the due jobs of a round get one priority and one time, and so share a span.
+    // In a full table, all due jobs of a round get the same priority and due time, so that they are
+    // stored as one span.
     const sharesSpans = table.isFull;
     let sharedReadyMs: number | undefined;
     for (const { records } = page.fetched; page.at < records.length; page.at += 1) {
@@ -359,7 +373,8 @@ export class PartitionScan {
       await reading;
     } catch (thrown) {
       this.failedAtMs = clock.monotonicMs();
-      // The retries for an unavailable partition must not take the memory from other scans.
+      // Reserve no memory for the retries, or an unavailable partition would take it from other
+      // scans.
       this.largePageBytes = 0;
       this.pauseIfIdle();
       return onFailed(thrown);
@@ -384,7 +399,7 @@ export class PartitionScan {
     const isLong = this.mayWaitLong();
     const fetched = await (isLong ? this.readLong(next) : messages.read(sharePartition, next));
     const startedMs = isLong ? Math.max(calledMs, logTimeMs() - MAX_READ_LAG_MS) : calledMs;
-    // A read that has waited this long found no message at first.
+    // If the read had to wait, its messages were not yet visible shortly before it returned.
     const invisibleAtMs = startedMs > calledMs ? startedMs : reachedEndAtMs;
     const { records, startOffset, endOffset } = fetched;
     this.startOffset = Math.max(this.startOffset, startOffset);
@@ -416,8 +431,9 @@ export class PartitionScan {
   }
 
   /**
-   * Only a response shows that retention has deleted messages. A partition with jobs that could be
-   * lost in that way therefore gets short reads. Jobs that go straight to a worker rarely return.
+   * Whether the next read may be a long poll. The scan learns only from a response that retention
+   * has deleted messages, so a partition with undelivered jobs gets short reads. Running jobs are
+   * ignored, because few of them return to the queue.
    */
   private mayWaitLong(): boolean {
     const { budget, sharePartition: { table } } = this.options;
@@ -425,7 +441,10 @@ export class PartitionScan {
       (this.options.isInUse() || this.admittedTo <= table.next) && table.find(UNDELIVERED) === null;
   }
 
-  /** Looks for the loss of jobs that have come to wait since a long read began. */
+  /**
+   * Looks up the start offset during a long read, to notice if retention deletes jobs that have
+   * returned to the queue since the read began.
+   */
   private async followStart(): Promise<void> {
     const { clock, messages, sharePartition, onRead } = this.options;
     if (sharePartition.table.find(UNDELIVERED) === null) return;
@@ -434,13 +453,17 @@ export class PartitionScan {
       ignoreBecause("the lookup is repeated", 0),
     );
     this.startLookupDueMs = clock.monotonicMs() + START_LOOKUP_INTERVAL_MS;
-    // The lookup goes by name. A read that still waits shows that the topic is the same.
+    // The lookup uses the topic's name, which a new topic may have taken. If the long read is still
+    // waiting, the topic is the same.
     if (!this.isReadingLong || startOffset <= this.startOffset) return;
     this.startOffset = startOffset;
     onRead();
   }
 
-  /** It runs before an end offset beyond a jump is stored, so that no count includes the jump. */
+  /**
+   * Reads the offsets that recoveries have skipped. It runs before a later end offset is stored, so
+   * that those offsets are never counted as jobs.
+   */
   private async readLostRanges(endOffset: number): Promise<void> {
     const { messages, sharePartition } = this.options;
     this.lostRanges = await messages.lostRanges(sharePartition);
@@ -472,7 +495,8 @@ export class PartitionScan {
 
   private pauseIfIdle(): void {
     const { clock, isInUse, debouncer } = this.options;
-    // A job that the scan sees late could not supersede its predecessor before a worker comes.
+    // Do not pause during a debounced burst. A new job must be scanned in time to supersede its
+    // predecessor before a worker takes that.
     if (!isInUse() && !debouncer?.hasBursts) {
       this.pausedUntilMs = clock.monotonicMs() + IDLE_PAUSE_MS;
     }

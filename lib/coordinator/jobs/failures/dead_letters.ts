@@ -1,10 +1,9 @@
 /**
- * This module copies dead jobs to their group's dead-letter topic. From feature level 3 on, a job
- * then enters the state `copied`, in which users can still list and retry it for a limited time.
- * Below that level, the job is finished once it has been copied. After a crash, the copy is sent
- * again to the same partition under the same producer identity, and that partition detects the
- * duplicate for a few minutes. A job that cannot be copied stays dead and does not block other
- * jobs.
+ * Dead jobs are copied to their group's dead-letter topic. From feature level 3 on, a job then
+ * enters the state `copied`, in which users can still list and retry it for a limited time. Below
+ * that level, the job is finished once it has been copied. After a crash, the copy is sent again to
+ * the same partition under the same producer identity, and that partition detects the duplicate for
+ * a few minutes. A job that cannot be copied stays dead and does not block other jobs.
  */
 
 import { logFailure } from "../../../base/logging/failure_log.ts";
@@ -121,7 +120,8 @@ export class DeadLetters {
     const { machine, clock, isOver } = this.options;
     const withDeadJobs = sharePartitions.filter(({ table }) => table.count("dead") > 0);
     if (withDeadJobs.length === 0) return [];
-    // A restored job may have died after the present, as this cluster's clocks tell it.
+    // Use the latest time at which a job died instead of the present, because the times of restored
+    // jobs may be ahead of this cluster's clocks.
     const diedByMs = withDeadJobs.reduce(
       (latestMs, { table }) =>
         Math.max(latestMs, table.dueAt(classesOf("dead"), Infinity).latestMs),
@@ -139,7 +139,7 @@ export class DeadLetters {
         return this.backlogOf(sharePartition).unsent(diedByMs, clock.monotonicMs())
           .map((letters) => ({ group, topics, deadLetterTopic, ...letters }));
       });
-      // A disk that was full at the last attempt may have room for the current one.
+      // Keep waiting even if the last attempt found a full disk, because there may be space by now.
       const mayArrive = unsent.some(({ state }) => state !== "refused" && state !== "missing");
       if (!mayArrive || clock.monotonicMs() >= endMs) return unsent;
     }
@@ -240,7 +240,8 @@ export class DeadLetters {
     const isWanted = () =>
       !isOver() && !this.stoppedGroups.has(group) && machine.hasSharePartition(number) &&
       machine.group(group)?.settings.deadLetters === topic;
-    // A job that dies during the copy may follow one of its message group that the copy has passed.
+    // In a FIFO queue, copy only the jobs that are dead now. If two jobs of a message group died
+    // during the copy, it could otherwise miss the first and send the second.
     const orderedOffsets = this.isFifoQueue(sharePartition) ? backlog.deadOffsets(from) : null;
     const fetched = await messages.read(sharePartition, from);
     const firstRetained = fetched.records[0]?.offset ?? endOf(fetched);

@@ -1,6 +1,6 @@
 /**
- * MACHINE. This module applies the commands that add failed attempts to the failure log, and
- * divides the log into pages for a backup.
+ * MACHINE. The failure log keeps the errors of failed attempts. These functions apply the commands
+ * that add to it, and divide it into pages for a backup.
  */
 
 import type { FailurePage } from "../../../protocol/jobs/jobs.ts";

@@ -1,7 +1,6 @@
 /**
- * PURE. This module decides what follows the end of a delivery: the job is finished, is retried
- * after a backoff, or becomes dead. The same rules apply to a worker's report, an expired lease and
- * a timeout. All times are log times.
+ * PURE. When a delivery ends, its job is finished, is retried after a backoff, or becomes dead. The
+ * same rules apply to a worker's report, an expired lease and a timeout. All times are log times.
  */
 
 import { mix } from "../../../base/encoding/mix.ts";
@@ -83,7 +82,7 @@ export function resolveAbandoned(
   const { sharePartition, offset, delivery, outcome, isAbandoned } = result;
   if (!isAbandoned || job?.state !== "leased" || job.deliveryId !== delivery) return result;
   if (!job.isSuspect) changes.add(sharePartition, "suspect", offset, offset + 1, { delivery });
-  // As after an expiry, only a job that was a suspect already waits for the backoff.
+  // As when a lease expires, the backoff applies only to a job that was already a suspect.
   if (outcome === "retry" && !job.isSuspect) return { ...result, delayMs: result.delayMs ?? 0 };
   if (outcome !== "release") return result;
   // A job that is abandoned for the first time has not failed, because the cause may be an ordinary

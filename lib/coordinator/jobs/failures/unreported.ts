@@ -1,11 +1,11 @@
 /**
- * PURE. This module decides what a delivery costs its job if it ends without a report from the
- * worker. A job loses no attempt unless its handler was called or it may have crashed its worker.
+ * PURE. A delivery can end without a report from the worker, for example when its lease expires.
+ * The job then loses no attempt unless its handler was called or it may have crashed its worker.
  *
  * The coordinator cannot always tell whether a handler was called. A job that may not have started
  * is therefore released without losing an attempt, and becomes a suspect. A suspect is delivered
- * only to a worker that starts it at once, and loses an attempt the next time. A job that crashes or
- * blocks its workers thus runs at most once more than its retries allow, and then becomes dead.
+ * only to a worker that starts it at once, and loses an attempt the next time. A job that crashes
+ * or blocks its workers thus runs at most once more than its retries allow, and then becomes dead.
  */
 
 import { SUSPECT_JOBS_LEVEL } from "../../../base/levels.ts";
@@ -38,9 +38,9 @@ export interface UnreportedContext {
 }
 
 /**
- * A worker starts its jobs in order, so the one that blocks it precedes those that wait. The jobs of
- * a blocked worker return in reverse order, this far apart, so that the waiting ones run before that
- * job blocks the next worker.
+ * A worker starts its jobs in order, so a job that blocks it comes before the jobs that never
+ * started. They are all released in reverse order, this far apart, so that the others run before
+ * that job blocks the next worker.
  */
 const REVERSAL_STEP_MS = 2;
 
@@ -53,7 +53,8 @@ export function endUnreported(
 ): void {
   const delivery = job.deliveryId;
   recordInterruption({ sharePartition, offset, delivery }, settings, changes);
-  // Without suspects, nothing would bound the deliveries that cost no attempt.
+  // Below the feature level with suspects, a job that crashes its workers could be delivered for
+  // ever without losing an attempt.
   const hasSuspects = level >= SUSPECT_JOBS_LEVEL;
   if (hasSuspects) changes.add(sharePartition, "suspect", offset, offset + 1, { delivery });
   if (hasSuspects && !losesAttempt(job, end)) {
@@ -61,8 +62,8 @@ export function endUnreported(
     changes.add(sharePartition, "release", offset, offset + 1, { delivery, untilMs });
     return;
   }
-  // Most workers die of other causes than their jobs, so a first expiry has no backoff. Without a
-  // later one, a job that crashes workers would be due again at each of their restarts.
+  // Most workers die for reasons other than their jobs, so the first expiry has no backoff. Later
+  // ones have, or a job that crashes workers would be due again each time that one restarts.
   const delayMs = job.isSuspect || end.cause === "timeout" ? null : 0;
   const change = changeForOutcome("retry", job, { offset, delivery }, {
     settings,
@@ -74,7 +75,10 @@ export function endUnreported(
   changes.failures.add({ sharePartition, offset, delivery }, worker, errorOf(end, settings));
 }
 
-/** Records in a workflow that a run ends while the outcome of a step may be unknown. */
+/**
+ * Records that a run of a workflow was interrupted, so that the outcome of a running step is
+ * unknown.
+ */
 export function recordInterruption(
   { sharePartition, offset, delivery }: Delivery,
   { workflow }: WorkSettings,
@@ -95,7 +99,7 @@ function losesAttempt({ isSuspect, isPrefetched }: JobRange, end: UnreportedEnd)
       // The library reports the timeouts of the jobs that it has started, unless it is blocked.
       return !end.lease.worker.isLibrary && !end.lease.isBehindOthers;
     case "expiry":
-      // The worker was to start the job at once, and has been silent for a whole lease.
+      // The worker was expected to start the job at once, and has not responded for a whole lease.
       return true;
   }
 }

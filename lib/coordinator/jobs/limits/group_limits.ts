@@ -1,7 +1,7 @@
 /**
- * This module enforces the concurrency limit, the rate limit and the pause of work groups. Running
- * jobs are counted from the replicated tables, so the concurrency limit survives a failover. Each
- * rate limit is a token bucket in memory, which starts empty after a failover.
+ * A work group can have a concurrency limit and a rate limit, and can be paused. Running jobs are
+ * counted from the replicated tables, so the concurrency limit survives a failover. Each rate limit
+ * is a token bucket in memory, which starts empty after a failover.
  */
 
 import type { Timer } from "../../../base/time/clock.ts";

@@ -1,4 +1,7 @@
-/** This module responds to the requests of workers, and records the leases that they receive. */
+/**
+ * After a dispatch round, the coordinator responds to the requests of workers, and records the
+ * leases that they receive.
+ */
 
 import { idempotencyKeyOf, restartKeyOf } from "../../../protocol/jobs/idempotency_key.ts";
 import type { Delivery, WorkRequest, WorkResponse } from "../../../protocol/jobs/work.ts";
@@ -64,7 +67,8 @@ export class Responses {
     }
     for (const job of jobs) this.options.recentDeliveries.record(job, worker, wallMs);
     const leaseMs = this.leaseMsOf(request.group);
-    // The messages that a job sends need its key, which would otherwise take a read of its partition.
+    // Keep each job's idempotency key with its lease. The messages that the job sends need it, and
+    // finding it later would take a read of the partition.
     const leased = jobs.map((job) => {
       if (job.steps === null) return job;
       const { sharePartition, offset, delivery, timestampMs } = job;
@@ -135,7 +139,7 @@ export class Responses {
     const settings = this.options.machine.group(group)?.settings ?? DEFAULT_WORK_SETTINGS;
     worker.mayPrefetch = mayPrefetch(settings) && sharePartitions.every(({ table }) => {
       const dueAtMs = table.earliestMs(SUSPECTS);
-      // Reading the log time takes several clocks, which is too slow for every response.
+      // Reading the log time consults several clocks, which is too slow to do for every response.
       return dueAtMs === Infinity || dueAtMs > this.options.logTimeMs();
     });
     resolve({

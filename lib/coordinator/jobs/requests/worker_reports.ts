@@ -1,4 +1,4 @@
-/** This module turns what workers report about their jobs into the changes of a round. */
+/** What workers report about their jobs becomes the changes of a dispatch round here. */
 
 import {
   SUSPECT_JOBS_LEVEL,
@@ -69,12 +69,16 @@ export class WorkerReports {
     }
   }
 
-  /** Returns whether the job is held for the same reason again, which must not displace its errors. */
+  /**
+   * Records whether the handler matches the job's steps. Returns true if the job is held again for
+   * the same reason, which is then not stored again, because it would push out the job's earlier
+   * errors.
+   */
   private recordMismatch(result: WorkResult, changes: JobChanges): boolean {
     const { sharePartition, offset, delivery, outcome, error, isMismatch } = result;
     if (outcome === "done" || this.options.level() < WORKFLOW_VERSIONS_LEVEL) return false;
     const isHeld = outcome === "release";
-    // Any other release may be that of a job whose handler has not run.
+    // An ordinary release says nothing about a mismatch, because the handler may not have run.
     if (isHeld && !isMismatch) return false;
     const stored = lifetimeOf(this.options.machine.records.get(sharePartition, offset)).mismatch;
     const mismatch = isMismatch && error !== null
@@ -109,10 +113,12 @@ export class WorkerReports {
   releaseUndelivered({ request, worker }: PendingRequest, changes: JobChanges): void {
     const { leased, results, sequence } = request;
     if (leased === null || sequence === 0) return;
-    // The list in a copy of a served request is older than the jobs of that request.
+    // Ignore a duplicate of a request that was already served. Its list was made before the worker
+    // received the jobs of that request.
     if (this.options.machine.servedRequests.sequenceOf(worker.key) === sequence) return;
     const reported = new Set([...leased, ...results].map(deliveryKeyOf));
-    // An earlier coordinator may have delivered a job in response to any request up to the latest.
+    // For a job that an earlier coordinator delivered, the request is unknown, and may even be the
+    // worker's latest one.
     const assigned = [...worker.jobs].filter((job) =>
       job.sequence > 0 ? job.sequence < sequence : !worker.hasSuperseded(request)
     );

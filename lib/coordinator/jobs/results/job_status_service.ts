@@ -1,4 +1,4 @@
-/** This module finds a job by its address or its id, and waits until its status changes. */
+/** A status request finds a job by its address or its id, and can wait until its status changes. */
 
 import { type Clock, sleep } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
@@ -53,7 +53,7 @@ export async function awaitStatus(
   const address = named && await existingAddress(lookup, named);
   const isImmediate = request.maxWaitMs === 0 ||
     (request.until === "change" && request.knownVersion === null);
-  // The scan of a group without workers pauses, so the first poll of a wait wakes it.
+  // The scan of a group without workers may be paused, so wake it when a caller begins to wait.
   const isFirstPoll = request.address?.raftGroupId === null;
   if (address !== null && (isImmediate || (isFirstPoll && !isRead(lookup, address)))) {
     await awaitScan(lookup, address);
@@ -75,7 +75,8 @@ export async function awaitStatus(
     }
     if (owner) {
       const waitMs = Math.min(remainingMs, msUntilReady(context, owner.table.at(job.offset)));
-      // Each step changes its job, which does not concern a caller that waits for the end.
+      // Every step changes the job, but a caller that waits for the job's end need not be woken for
+      // that.
       const isPending = () => request.until !== "change" && isOpen(owner.table.at(job.offset));
       const { waiters } = coordinator.results;
       result = await waiters.wait(owner.number, job.offset, waitMs, signal, isPending);
@@ -110,7 +111,7 @@ function isOpen(job: { readonly state: JobState } | null): boolean {
   return job?.state === "waiting" || job?.state === "leased";
 }
 
-/** A job becomes ready without a log entry, so nothing would wake its waiters. */
+/** A delayed job becomes ready without a log entry, so its waiters need a timer. */
 function msUntilReady({ nowMs }: StatusContext, job: { readonly dueAtMs: number } | null): number {
   return job !== null && job.dueAtMs > nowMs ? Math.ceil(job.dueAtMs - nowMs) : Infinity;
 }
@@ -144,7 +145,8 @@ async function holderOfId(lookup: StatusLookup, id: string): Promise<PinnedAddre
   );
   const remembered = found.flatMap((holders) => holders ?? []);
   if (current().results === undefined) return remembered[0] ?? null;
-  // Only the scan finds a job whose id had a short lifetime, was a mere header, or was restored.
+  // The topics do not know an id that has expired, was only a header, or was restored. Only the
+  // scan finds such a job, so wait for it.
   const isScanned = await coordinator.catchUp(current().group.name);
   const context = current();
   const { group: { sharePartitions }, results } = context;
@@ -194,7 +196,10 @@ async function existingAddress(
   }
 }
 
-/** A deleted topic is included, because the group will read a new one of that name from its start. */
+/**
+ * Returns the topics in which to look for an id. They include deleted topics, because the group
+ * will read a new topic of the same name from its start.
+ */
 function topicsOf({ current, mayRead }: StatusLookup): string[] {
   const { sharePartitions, deletedTopics } = current().group;
   const topics = sharePartitions.values().map(({ topic }) => topic);

@@ -1,4 +1,4 @@
-/** MACHINE. This module stores the results of the jobs that one log entry finishes. */
+/** MACHINE. When a log entry finishes jobs, their results are stored as part of applying it. */
 
 import { binarySearch } from "../../../base/collections/binary_search.ts";
 import type { ResultOutcome } from "../../../protocol/jobs/job_results.ts";
@@ -44,8 +44,8 @@ const OUTCOMES: { readonly [Kind in ChangeKind]?: ResultOutcome | null } = {
   pass: null,
 };
 /**
- * Further jobs of an entry are stored as ranges, apart from those that have details: an id, a
- * completion, an error or a restart.
+ * An entry stores individual results for this many jobs. Further jobs are stored as ranges, unless
+ * they have details: an id, a completion, an error or a restart.
  */
 const MAX_SINGLE_RESULTS = 1_000;
 /** In a longer change, it is faster to sort the jobs that have details than to check each job. */
@@ -105,7 +105,8 @@ export class ResultRecorder {
       this.recordChange(results, sharePartition, change);
       apply(change);
     }
-    // An admission has no effect after an earlier entry was lost, and its id would then remain.
+    // If an earlier entry was lost, this entry's admissions have no effect. Remove their ids, which
+    // would otherwise stay for ever.
     for (const { offset } of ids) {
       const openId = results.idOf(number, offset);
       if (openId !== null && !isOpen(offset)) results.removeId(openId);
@@ -125,7 +126,10 @@ export class ResultRecorder {
       : null;
   }
 
-  /** Stores the results of a change that the entry causes without naming it, before it is applied. */
+  /**
+   * Stores the results of a change that follows from the entry but is not listed in it. Call it
+   * before that change is applied.
+   */
   recordDerived(sharePartition: SharePartition, change: Change): void {
     const results = this.state.results.of(sharePartition.group);
     if (results !== undefined) this.recordChange(results, sharePartition, change);
@@ -148,7 +152,8 @@ export class ResultRecorder {
     };
     for (let jobs = table.firstRange(from, to); jobs; jobs = table.firstRange(jobs.to, to)) {
       if (changedJob(jobs, change, this.context) === null) continue;
-      // A history is copied from the results, so it needs one even for a job that died long ago.
+      // A job that died long ago normally gets no result. With a history it needs one, because the
+      // history is copied from the results.
       const isLongDead = kind === "drop" && jobs.diedAtMs <= oldestMs && results.cursor === null;
       record(successor === undefined ? jobs : { ...jobs, successor }, isLongDead ? null : outcome);
     }

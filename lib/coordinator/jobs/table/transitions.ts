@@ -1,5 +1,5 @@
 /**
- * MACHINE. This module defines how each kind of change affects a job. `changes.ts` describes the
+ * MACHINE. Each kind of change moves a job from some states to another. `changes.ts` describes the
  * kinds, and `job_states.ts` describes the states.
  */
 

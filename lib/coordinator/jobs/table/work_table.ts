@@ -1,5 +1,5 @@
 /**
- * MACHINE. This module stores a work group's progress in one partition. That consists of the first
+ * MACHINE. A work table stores a work group's progress in one partition. That consists of the first
  * unfinished offset, the first offset that the coordinator has not scanned, and the state of each
  * job in between. The leader decides which jobs are delivered and when. The table checks that a
  * reported outcome belongs to the current delivery.
@@ -532,8 +532,9 @@ const ATTEMPTS_MODULUS = 2 ** 30;
 function savedJobsOf(jobs: JobRange, keepsClaims: boolean): SavedJobs {
   const { from, to, state, attempts, priority, isSuspect, isSuspended } = jobs;
   const isCopied = state === "copied";
-  // An attempt implies a delivery, so most jobs need no details for that. A blocked job is saved as
-  // waiting, so the flag would give it a claim to its key.
+  // The flag is needed only for a job that was delivered but has no attempts, because an attempt
+  // implies a delivery. A blocked job never gets it: it is saved as waiting, and the flag would
+  // then give it its key.
   const wasDelivered = state === "leased"
     ? keepsClaims && attempts === 1
     : jobs.wasDelivered && attempts === 0 && state !== "blocked";

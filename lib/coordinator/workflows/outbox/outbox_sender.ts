@@ -1,7 +1,7 @@
 /**
- * This module empties the outbox of a coordinator partition during one term as its leader. It routes
- * messages, sends one batch at a time to each partition, and delivers notices. Whatever it sends may
- * be sent again, because it is removed from the outbox only after its receiver has responded.
+ * The sender empties the outbox of a coordinator partition during one term as its leader. It routes
+ * messages, sends one batch at a time to each partition, and delivers notices. Whatever it sends
+ * may be sent again, because it is removed from the outbox only after its receiver has responded.
  */
 
 import { batched } from "../../../base/collections/batched.ts";
@@ -87,7 +87,8 @@ export class OutboxSender {
     if (outbox.isEmpty) return this.failures.clear();
     if (isOver()) return;
     if (pauses.isPaused) return this.checkWhenResumed();
-    // Nothing may overtake what a restore has withheld for the same receiver.
+    // Send nothing to a receiver for which a restore is withholding earlier messages, so that the
+    // order is kept.
     const { withheld } = outbox;
     for (const topic of outbox.unrouted.keys()) {
       if (withheld.topics.has(topic)) continue;
@@ -123,7 +124,7 @@ export class OutboxSender {
     return oldest;
   }
 
-  /** The outbox waits like a request, so that a backup delays it no longer than a signal. */
+  /** Resumes as soon as a backup's pause ends, like the requests that wait for it. */
   private checkWhenResumed(): void {
     if (this.isWaitingForBackup) return;
     this.isWaitingForBackup = true;
@@ -136,7 +137,8 @@ export class OutboxSender {
   private start(key: string, receiver: string, send: () => Promise<void>): void {
     const { sending, failures, options: { clock } } = this;
     if (sending.has(key) || clock.monotonicMs() < (failures.get(key)?.retryAtMs ?? 0)) return;
-    // A receiver that is down does not count, or many of them could stall all others.
+    // Sends to failing receivers do not count towards the limit, or many of them could stall all
+    // others.
     if (sending.size - failures.size >= MAX_CONCURRENT_SENDS) return;
     const sent = send()
       .then(() => void failures.delete(key), (thrown) => this.recordFailure(key, receiver, thrown))
@@ -218,7 +220,8 @@ export class OutboxSender {
     const waiting = machine.outbox.notices.get(group)!;
     const [batch] = batched(waiting, ({ notice }) => bytesOfNotice(notice), NOTICE_BYTES);
     await transport.deliver(group, batch.map(({ notice }) => notice));
-    // The receiver's view for a backup may lack these notices, so they stay in this one.
+    // During a backup, keep the notices in the outbox, because the receiver's state may have been
+    // saved before they arrived.
     if (pauses.isPaused) this.options.marks?.reach("notices_kept_for_backup");
     if (pauses.isPaused) return;
     await this.write("delivered", { group, lastNumber: batch.at(-1)!.number });
