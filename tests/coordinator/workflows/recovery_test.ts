@@ -44,3 +44,20 @@ for (const [name, topic, partition, survivor] of LOSSES) {
       await Promise.all(workers.map((worker) => worker.stop()));
     }));
 }
+
+Deno.test("a parent creates its children's queue again while only that queue's group is left", () =>
+  scenario(async ({ client, wait }) => {
+    const [parents, parts] = ["parents", "parts"].map((name) =>
+      client.workflow(name, { version: 1, retries: 0, history: false })
+    );
+    const worker = parents.process((job) => job.children("all", [parts.child(0)]));
+    await (await parents.add(0)).status().then(() => wait(5_000));
+    await client.deleteTopic("parts");
+    await wait(30_000);
+    // Another program creates the topic, and has not yet started the group on it.
+    await client.createTopic("parts");
+    const job = await parents.add(0);
+    await wait(10_000);
+    assertEquals((await job.status()).state, "suspended");
+    await worker.stop();
+  }));

@@ -113,11 +113,15 @@ export class SentMessages {
       this.groups.delete(group);
       const described = await this.describe(group).catch((thrown) => {
         if (toTrilogError(thrown).code !== "no_such_group") throw thrown;
+        return null;
+      });
+      // A group without topics is what remains of a deleted queue, which the libraries create again.
+      if (described === null || described.lanes.length === 0) {
         throw new TrilogError(
           "no_such_group",
           sentence`${action}: there is no ${groupNoun(group, "work group")}`,
         );
-      });
+      }
       const problem = problemIn(described);
       if (problem !== null) {
         throw new TrilogError("invalid_argument", sentence`${action}: ${problem}`);
