@@ -384,7 +384,10 @@ export class Broker {
         publicAddress: options.publicAddress ?? "",
       }),
       heartbeat: () => this.heartbeat(),
-      onRegistered: ({ clusterId }) => directory.adoptCluster(clusterId),
+      onRegistered: ({ clusterId }) => {
+        directory.adoptCluster(clusterId);
+        this.process.mux.dropOtherClusters(clusterId);
+      },
       onAssignments: (assignments) => {
         this.applyAssignments(assignments);
         this.silentPeers.update();

@@ -414,13 +414,14 @@ export class Mux {
   }
 
   /**
-   * Closes the connections of servers from other clusters. A node accepts them while it has no
-   * cluster, so this is called when it joins one.
+   * Closes the connections of servers and clients from other clusters. A node accepts them while it
+   * has no cluster, so this is called when it joins one. Otherwise a worker of a lost cluster would
+   * use its old routes and delivery ids in the restored one.
    */
   dropOtherClusters(cluster: string): void {
     const reason = closeError("connection_closed", "this node has entered another cluster");
-    for (const [connection, { role, clusterId }] of [...this.admitted]) {
-      if (role === "peer" && (clusterId ?? cluster) !== cluster) connection.abort(reason);
+    for (const [connection, { clusterId }] of [...this.admitted]) {
+      if ((clusterId ?? cluster) !== cluster) connection.abort(reason);
     }
   }
 

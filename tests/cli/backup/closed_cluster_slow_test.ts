@@ -4,6 +4,8 @@ import { assert, assertEquals } from "@std/assert";
 import * as protocol from "../../../lib/protocol/mod.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 import { ONE_SERVER, PASSWORD, World } from "../../support/backup_world.ts";
+import { abandonRestore } from "../../../lib/cli/backup/restore_resumable.ts";
+import { restoreIdOfFile } from "../../../lib/cli/backup/restore_summary.ts";
 import { backupFile } from "./files.ts";
 import { MetadataMachine } from "../../../lib/manager/metadata/machine.ts";
 import { clusterState } from "../../../lib/monitor/explain/cluster_state.ts";
@@ -140,3 +142,42 @@ Deno.test("a program that logs in as a user waits for the restore to bring that 
   await world.restore(file);
   assertEquals(await world.settle(mail.add(1).then((job) => job.result())), "sent");
 });
+
+const SHAPES = {
+  "separate managers and brokers": {},
+  "three servers": { growth: { initialMembers: 3 }, managers: 0, brokers: 3 },
+};
+
+for (const [title, shape] of Object.entries(SHAPES)) {
+  const name =
+    "a worker that connects before the new cluster has an id waits for the whole restore";
+  Deno.test(`${name}: ${title}`, async () => {
+    const world = await World.start(5, { ...shape, hasOtherClients: true });
+    const { cluster, cluster: { deployment } } = world;
+    await world.ask(protocol.setBackupRoutineMethod, { requestId: "routine", everyMs: 900_000 });
+    await world.createTopic("mail");
+    const worker = world.client.work("mail", { group: "mail" });
+    const nextJob = worker.next();
+    const failures = [];
+    nextJob.catch(({ message }) => failures.push(message));
+    await cluster.run(1_000);
+    const file = await world.backUp();
+    deployment.replaceCluster(100, true);
+    // Without its first manager, the new cluster cannot be founded.
+    await cluster.runTo(cluster.nowMs + 1_000, () => deployment.managers[0].running);
+    deployment.crash(deployment.managers[0], "kill", 5_000);
+    await cluster.run(8_000);
+    await world.interruptRestore(file, "groups.restore_jobs");
+    for (const { broker: { process: { mux, directory } } } of deployment.brokers) {
+      const isForeign = ({ clusterId }) => (clusterId ?? directory.cluster) !== directory.cluster;
+      assertEquals(mux.connections().filter(isForeign), [], "the clients of the lost cluster");
+    }
+    const { client: restorer } = world.newProgram(protocol.RESTORE_CLIENT_NAME);
+    await world.settle(abandonRestore(restorer, restoreIdOfFile(file)));
+    await cluster.run(30_000);
+    await world.restore(file);
+    assertEquals(failures, []);
+    await world.settle(world.newProgram().client.queue("mail").add("new"));
+    assertEquals((await world.settle(nextJob)).json(), "new");
+  });
+}
