@@ -22,15 +22,15 @@ const HIGHER_LEVEL = "This build supports a higher feature level.";
 export const PAGE_DIFFERENCES: readonly PageDifference[] = [
   {
     page: "docs/operations/install.md",
-    line: 100,
-    was: "levels 1 to 7",
+    line: 51,
+    was: "levels 1 to 8",
     is: `levels 1 to ${HIGHEST_LEVEL}`,
     reason: HIGHER_LEVEL,
   },
   {
     page: "docs/operations/upgrade.md",
     line: 79,
-    was: "level 7",
+    was: "level 8",
     is: `level ${HIGHEST_LEVEL}`,
     reason: HIGHER_LEVEL,
   },

@@ -1,4 +1,4 @@
-/** This module exports release 0.8.0 from the history, and builds its client libraries. */
+/** This module exports release 0.9.0 from the history, and builds its client libraries. */
 
 import { existsSync } from "@std/fs";
 import { join, toFileUrl } from "@std/path";
@@ -6,11 +6,12 @@ import { CURRENT_LIBRARIES, ESM, type Libraries } from "../../integration/docs/r
 import { environmentWith } from "../../../tools/harness/python_tools.ts";
 import { sharedFolder } from "../../../tools/harness/shared_folders.ts";
 import { outputOf } from "../../../tools/harness/programs.ts";
-import { LEVEL_7_RELEASE, sourcesOf } from "../builds.ts";
+import { sourcesOf } from "../builds.ts";
 
-export const VERSION = "0.8.0";
+export const VERSION = "0.9.0";
 
-export const COMMIT = LEVEL_7_RELEASE;
+/** The last commit of the release. `LEVEL_8_RELEASE` has its interfaces, but an earlier manual. */
+export const COMMIT = "67ebc961";
 
 /** The old libraries are those of the release, and the new ones those of this working tree. */
 export const AGES = ["old", "new"] as const;
