@@ -45,7 +45,7 @@ const deleteMissingTopic: Action<MetadataMachine> = (random) => ({
   feature: "a stored refusal",
 });
 
-const MANAGER_LOGS: LogGenerator<MetadataMachine> = {
+export const MANAGER_LOGS: LogGenerator<MetadataMachine> = {
   ...SEVENTH_MANAGER_LOGS,
   level: EIGHTH_LEVEL,
   actions: [

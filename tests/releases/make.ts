@@ -28,6 +28,15 @@ import { answersOfLevel7, fillLevel7, fillNewReplicas, loseUnsyncedFiles } from 
 import { LEVEL_7_LOGS } from "./level_7_logs.ts";
 import { answersOfLevel8, fillLevel8, LEVEL_8_BACKUP } from "./level_8_data.ts";
 import { LEVEL_8_LOGS } from "./level_8_logs.ts";
+import {
+  answersOfLevel9,
+  assertHistoryIsDeferred,
+  deferHistory,
+  fillLevel9,
+  fillOriginal,
+} from "./level_9_data.ts";
+import { storeLibrarySnapshot } from "./level_9_library.ts";
+import { LEVEL_9_LOGS } from "./level_9_logs.ts";
 import { messagesOf } from "./messages.ts";
 import {
   answersOfServer,
@@ -281,6 +290,28 @@ async function makeLevel8(client: string): Promise<object> {
   );
 }
 
+/** Records a member of `trilog/raft`, and a server that has started on a copy. */
+async function makeLevel9(client: string, raft: string): Promise<object> {
+  Deno.writeFileSync(join(work, "kept", "level-9-logs"), await recordLogs(source, LEVEL_9_LOGS));
+  await storeLibrarySnapshot(raft, join(work, "kept", "level-9-library"));
+  const { start, run, listen } = serverOf("level-9", []);
+  const original = start();
+  await fillOriginal(run, client, listen);
+  await original.terminate();
+  await done(["recover", join(work, "level-9"), "--accept-loss"]);
+  const fill = () => fillLevel9(run, client, listen);
+  const answers = await recordServer("level-9", [], fill, answersOfLevel9, async (_, file) => {
+    const report = await run(["cluster", "backup", file, "--with-data"]);
+    await deferHistory(client, listen);
+    return report;
+  });
+  const broker = join(work, "kept", "level-9-hard", "broker");
+  assertHistoryIsDeferred(
+    await done(["inspect", broker, "--group", "notes.history/0", "--records"]),
+  );
+  return answers;
+}
+
 /** Records three nodes of the bank or the store. `input` has one command per line. */
 async function makeNodes(
   program: "atm" | "kv",
@@ -355,7 +386,7 @@ const entries = lines(60, (at) => `set key${at} value${at}`) +
 try {
   Deno.mkdirSync(join(work, "kept"));
   Deno.mkdirSync(out, { recursive: true });
-  const client = await bundle("client");
+  const [client, raft] = [await bundle("client"), await bundle("raft")];
   const answers = {
     ...await makeQueue(client),
     server: await makeServer(client),
@@ -370,10 +401,11 @@ try {
     level6: await makeLevel6(client),
     level7: await makeLevel7(client),
     level8: await makeLevel8(client),
+    level9: await makeLevel9(client, raft),
     bank: await makeNodes("atm", 30, deposits, BANK),
     store: await makeNodes("kv", 40, entries, STORE),
   };
-  await makeRaft(await bundle("raft"));
+  await makeRaft(raft);
   Deno.copyFileSync(client, join(work, "kept", "client.js"));
   Deno.writeTextFileSync(join(out, "answers.json"), `${JSON.stringify(answers)}\n`);
   Deno.writeFileSync(join(out, "stored"), packFolder(join(work, "kept")));

@@ -5,9 +5,11 @@
  */
 
 import { assertEquals } from "@std/assert";
+import { expandGlobSync } from "@std/fs";
 import { join, toFileUrl } from "@std/path";
 import { make, MemoryPersister, Network } from "trilog/raft";
 import * as present from "trilog/client";
+import { RUN_FILE } from "../../lib/consensus/storage/directory/layout.ts";
 import { eventually, freeAddress, jsonLines, ROOT } from "../../tools/harness/harness.ts";
 import {
   LEVEL_2_RELEASE,
@@ -35,6 +37,8 @@ import {
   loseUnsyncedFiles,
 } from "./level_7_data.ts";
 import { answersOfLevel8, assertLevel8Continues } from "./level_8_data.ts";
+import { answersOfLevel9, assertLevel9Continues } from "./level_9_data.ts";
+import { assertLibrarySnapshotOpens } from "./level_9_library.ts";
 import { type Library, messagesOf } from "./messages.ts";
 import { Program } from "./program.ts";
 import { readRecord } from "./records.ts";
@@ -66,6 +70,8 @@ interface Answers {
   readonly level7?: Json;
   /** This is absent for releases before feature level 8. */
   readonly level8?: Json;
+  /** This is absent for releases before feature level 9. */
+  readonly level9?: Json;
   readonly bank: readonly Json[];
   readonly store: readonly Json[];
 }
@@ -102,6 +108,15 @@ function metricsOf(release: string): string[] {
   return metrics;
 }
 
+/**
+ * From level 9 on, a server would notice that its files were copied after the kill, and treat that as a
+ * loss of data. Without the record of its last run, it starts as it does after a crash.
+ */
+function hideCopying(folder: string): void {
+  const files = expandGlobSync(`*-{hard,created}/manager/${RUN_FILE}`, { root: folder });
+  for (const { path } of [...files]) Deno.removeSync(path);
+}
+
 /** Runs a test on the unpacked data directories of a release. */
 async function withStored(
   release: string,
@@ -111,6 +126,7 @@ async function withStored(
   const kept = join(ROOT, "tests/releases", release);
   try {
     unpackInto(folder, Deno.readFileSync(join(kept, "stored")));
+    hideCopying(folder);
     await test(folder, JSON.parse(Deno.readTextFileSync(join(kept, "answers.json"))));
     assertEquals((await program.stop()).filter((status) => status !== 0), []);
   } finally {
@@ -449,7 +465,7 @@ function declareLevel7Tests(release: string): void {
   declareReplayTest(release, 7);
 }
 
-export function declareLevel8Tests(release: string): void {
+function declareLevel8Tests(release: string): void {
   for (const source of ["level-8-clean", "level-8-hard", "level-8-backup"]) {
     Deno.test(`the versioned workflows and old batches in ${source} of ${release} open`, async () => {
       await withStored(release, async (folder, { level8 }) => {
@@ -461,6 +477,23 @@ export function declareLevel8Tests(release: string): void {
     });
   }
   declareReplayTest(release, 8);
+}
+
+export function declareLevel9Tests(release: string): void {
+  for (const source of ["level-9-clean", "level-9-hard", "level-9-backup"]) {
+    Deno.test(`the large values, closed waits and jumped offsets in ${source} of ${release} open`, async () => {
+      await withStored(release, async (folder, { level9 }) => {
+        const { address, run, isBackup } = await openWithoutLogin(folder, source);
+        const answers = await eventually("the server", () => answersOfLevel9(run, address));
+        assertSame(answers as Json, level9!);
+        await assertLevel9Continues(address, isBackup);
+      });
+    });
+  }
+
+  Deno.test(`a snapshot of trilog/raft of ${release} keeps the values that JSON would change`, () =>
+    withStored(release, (folder) => assertLibrarySnapshotOpens(join(folder, "level-9-library"))));
+  declareReplayTest(release, 9);
 }
 
 export function declareStoredDataTests(release: string): void {

@@ -5,12 +5,12 @@
 
 import { IS_FULL_SWEEP } from "../runner/sweeps.ts";
 import { PREVIOUS_RELEASE, RELEASES } from "./builds.ts";
-import { declareLevel8Tests, declareStoredDataTests } from "./stored_checks.ts";
+import { declareLevel9Tests, declareStoredDataTests } from "./stored_checks.ts";
 
 const previous = RELEASES.indexOf(PREVIOUS_RELEASE);
 
 for (const release of RELEASES.slice(0, previous)) declareStoredDataTests(release);
 for (const release of RELEASES.slice(previous + 1)) {
   if (IS_FULL_SWEEP) declareStoredDataTests(release);
-  else declareLevel8Tests(release);
+  else declareLevel9Tests(release);
 }
