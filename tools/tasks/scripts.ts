@@ -332,8 +332,8 @@ export const SUITES: Scripts = {
   },
   "previous-release": {
     script: "tests/releases/previous/run.ts",
-    description: "run the manual and the Python tests of release 0.8.0 against this build, with " +
-      "the libraries of both ([manual] [python] [old] [new] [PAGE...] [test_NAME.py...])",
+    description: "run the manual and the Python tests of release 0.9.0 against this build, with " +
+      "the libraries of both ([manual] [python] [types] [old] [new] [PAGE...] [test_NAME.py...])",
   },
   archives: {
     script: "tests/integration/copies/archives.ts",

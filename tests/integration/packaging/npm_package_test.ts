@@ -1,7 +1,6 @@
 /** These tests install the npm package into empty projects, from an archive and from a git URL. */
 
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { copySync } from "@std/fs";
 import { join } from "@std/path";
 import { type Harness, portBlock, ROOT, skippedIf } from "../../../tools/harness/harness.ts";
 import { findProgram } from "../../../tools/harness/programs.ts";
@@ -9,12 +8,12 @@ import {
   archive,
   copySources,
   INSTALL_MS,
-  OPEN_TELEMETRY,
   runOk,
   startIn,
 } from "../../../tools/harness/npm_project.ts";
 import { sweepCases } from "../../runner/sweeps.ts";
-import { allPages, partsOf, readPage } from "../../../tools/harness/manual_page.ts";
+import { allPages, readPage } from "../../../tools/harness/manual_page.ts";
+import { compile, compileManual, TYPE_CHECK_PACKAGES } from "./manual_programs.ts";
 
 const [npm, node, git] = ["npm", "node", "git"].map((name) => findProgram(name));
 
@@ -48,10 +47,6 @@ async function repository(harness: Harness): Promise<string> {
   }
   return `git+file://${directory}`;
 }
-
-const TOOLS = ["typescript@5", "@types/node@20", "zod@4.6.7", "valibot@1.6.0", "arktype@3.0.7"];
-/** The manual uses `node:sqlite`, which the types of Node.js 20 do not declare. */
-const NODE_22_TYPES = "node-22-types@npm:@types/node@22";
 
 const OLDEST_TYPESCRIPT = "5.2";
 const OLDEST_COMPILER = `typescript-oldest@npm:typescript@${OLDEST_TYPESCRIPT}`;
@@ -107,14 +102,6 @@ async function compileWithOldest(harness: Harness, project: string) {
   assertEquals(await tsc.status(INSTALL_MS), 0, tsc.text("stdout"));
 }
 
-async function compile(harness: Harness, project: string, ...words: string[]) {
-  const flags = "--strict --exactOptionalPropertyTypes --module nodenext --target es2022 " +
-    "--lib es2022 --types node";
-  const program = join("node_modules", "typescript", "bin", "tsc");
-  const tsc = startIn(harness, project, program, ...flags.split(" "), ...words);
-  assertEquals(await tsc.status(INSTALL_MS), 0, tsc.text("stdout"));
-}
-
 /** Writes a program of tests/e2e, with a last line that prints the result of `call`. */
 function writeProgram(path: string, source: string, call: string): void {
   Deno.writeTextFileSync(
@@ -136,35 +123,10 @@ async function runStrictProgram(harness: Harness, project: string, bootstrap: st
   assertEquals(await runOk(harness, project, node!, "required.cjs"), "usage\n");
 }
 
-/** Writes the TypeScript programs of the manual and of the example, and returns their paths. */
-function writeManualPrograms(project: string): string[] {
-  copySync(join(ROOT, "docs", "example"), join(project, "example"));
-  copySync(join(ROOT, "docs", "orders"), join(project, "orders"));
-  const blocks = allPages().flatMap((page) =>
-    partsOf(readPage(page)).flatMap((part) => {
-      if (part.kind !== "block" || !part.annotations.file?.endsWith(".mts")) return [];
-      Deno.mkdirSync(join(project, page), { recursive: true });
-      Deno.writeTextFileSync(join(project, page, part.annotations.file), part.text);
-      return [join(page, part.annotations.file)];
-    })
-  );
-  return [
-    ...blocks,
-    "node_modules/node-22-types/sqlite.d.ts",
-    "example/web.ts",
-    "example/worker.ts",
-    "example/tenants.ts",
-    "example/unit_tests.ts",
-    "orders/worker.ts",
-    "orders/services.ts",
-  ];
-}
-
 /** Checks the types of queues with real validators, and those of the manual's programs. */
 async function runValidatedProgram(harness: Harness, project: string, bootstrap: string) {
   writeProgram(join(project, "types.ts"), "package_types_program.ts", `runQueues("${bootstrap}")`);
-  const flags = ["--skipLibCheck", "--rewriteRelativeImportExtensions"];
-  await compile(harness, project, ...flags, "types.ts", ...writeManualPrograms(project));
+  await compileManual(harness, project, { root: ROOT, pages: allPages() }, "types.ts");
   const lineOf = (name: string) => `${name} | 5 | true | dead after 1 | 1 | 1\n`;
   const output = await runOk(harness, project, node!, "types.js");
   assertEquals(output, ["zod", "valibot", "arktype"].map(lineOf).join(""));
@@ -180,9 +142,7 @@ for (const [how, source] of sweepCases(SOURCES, ([, source]) => source === archi
     Deno.writeTextFileSync(join(project, "package.json"), '{"private":true,"type":"module"}');
     Deno.writeTextFileSync(join(project, "main.js"), PROGRAM);
     const quiet = ["--no-audit", "--no-fund", "--prefer-offline"];
-    const tools = source === archive
-      ? [...TOOLS, OLDEST_COMPILER, NODE_22_TYPES, ...OPEN_TELEMETRY]
-      : [];
+    const tools = source === archive ? [...TYPE_CHECK_PACKAGES, OLDEST_COMPILER] : [];
     await runOk(harness, project, npm!, "install", ...quiet, await source(harness), ...tools);
     const version = await runOk(harness, project, npm!, "exec", "trilog", "--", "--version");
     assertMatch(version, /^trilog /);

@@ -1,4 +1,4 @@
-/** This module defines what the two parts of the suite give to `run.ts`. */
+/** This module defines what the parts of the suite give to `run.ts`. */
 
 export const STATES = ["passed", "failed", "skipped"] as const;
 

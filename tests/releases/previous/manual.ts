@@ -1,5 +1,7 @@
 /** This module runs the pages of the release's manual, each with its expected differences. */
 
+import { existsSync } from "@std/fs";
+import { join } from "@std/path";
 import { patternOfOutput } from "../../integration/docs/expected_output.ts";
 import { partsOf } from "../../../tools/harness/manual_page.ts";
 import { canRun, runScript, usesLibraries } from "../../integration/docs/run.ts";
@@ -35,6 +37,14 @@ function withDifference(markdown: string, { line, was, is }: PageDifference): st
   return changed;
 }
 
+/** The scripts that drive a browser belong to the manual too. Up to 0.9.0 they had another folder. */
+async function browserFunction(): Promise<string> {
+  const sources = await sourcesOf(COMMIT);
+  const folder = ["tests/integration/docs", "tests/clients/docs"]
+    .find((path) => existsSync(join(sources, path)));
+  return `in_browser() { (cd '${sources}' && deno run -A --no-check "${folder}/$1"); }`;
+}
+
 async function runPage(page: string, age: Age): Promise<Outcome> {
   const { readPage } = await importPageReader();
   const differences = PAGE_DIFFERENCES
@@ -44,7 +54,11 @@ async function runPage(page: string, age: Age): Promise<Outcome> {
   const steps = scriptOf(differences.reduceRight(withDifference, readPage(page)));
   // The example programs belong to the manual, whichever libraries they use.
   const copiesExamples = steps.includes('"$REPOSITORY"/docs/');
-  const script = copiesExamples ? `REPOSITORY='${await sourcesOf(COMMIT)}'\n${steps}` : steps;
+  const script = [
+    ...copiesExamples ? [`REPOSITORY='${await sourcesOf(COMMIT)}'`] : [],
+    ...steps.includes("in_browser ") ? [await browserFunction()] : [],
+    steps,
+  ].join("\n");
   if (!canRun(script)) return { state: "skipped", details: [] };
   const failure = await runScript(script, { libraries: await librariesOf(age) });
   const notes = differences.map(({ line, reason }) => `expected, line ${line}: ${reason}`);

@@ -1,10 +1,12 @@
 /**
  * This script (`deno task suite previous-release`) runs the manual and the Python tests of an
  * earlier release against this build, with the libraries of that release and with the current ones.
+ * It also compiles the TypeScript programs of that manual strictly, with the current types.
  * It fails on a difference that `page_differences.ts` or `python_differences.ts` does not list, and
  * on a listed one that does not occur. Arguments select a part, the libraries, pages or test files:
  *
  *     deno task suite previous-release manual old
+ *     deno task suite previous-release types
  *     deno task suite previous-release new docs/jobs/README.md test_outages.py
  */
 
@@ -16,11 +18,15 @@ import { type Check, type Outcome, STATES } from "./check.ts";
 import { manual } from "./manual.ts";
 import { python } from "./python.ts";
 import { AGES, COMMIT, VERSION } from "./release.ts";
+import { types } from "./types.ts";
 
-const PARTS = { manual, python };
+const PARTS = { manual, python, types };
 
 /** The old libraries come first, because their users upgrade nothing but the servers. */
-const ORDER = [["manual", "old"], ["python", "old"], ["python", "new"], ["manual", "new"]] as const;
+const ORDER = [["manual", "old"], ["python", "old"], ["python", "new"], ["manual", "new"], [
+  "types",
+  "new",
+]] as const;
 
 /**
  * Returns the checks that the arguments select, by part and age. The name of a part stands for all
@@ -37,6 +43,7 @@ async function checksOf(words: readonly string[]): Promise<Map<string, Check[]>>
     const isWhole = names.length === 0 || (names.includes(name) && named.length === 0);
     for (const known of [name, ...named]) unknown.delete(known);
     if (ages.length > 0 && !ages.includes(age)) continue;
+    if (!isWhole && named.length === 0) continue;
     checks.set(`${name} ${age}`, part.checks(isWhole ? await part.files(age) : named, age));
   }
   for (const name of unknown) refuse(`${name} is no part, page or test file of ${VERSION}`);
