@@ -34,4 +34,11 @@ export const PAGE_DIFFERENCES: readonly PageDifference[] = [
     is: `level ${HIGHEST_LEVEL}`,
     reason: HIGHER_LEVEL,
   },
+  {
+    page: "docs/reference/errors.md",
+    line: 17,
+    was: '"no_such_topic"}',
+    is: '"no_such_topic","phrases":[...]}',
+    reason: "An error has the additional field `phrases`, and its other fields are the same.",
+  },
 ];

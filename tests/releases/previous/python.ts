@@ -45,15 +45,17 @@ function judge(results: readonly Result[], files: readonly string[], age: Age): 
   const problems: string[] = [];
   for (const { file, tests, symptom, reason } of age === "new" ? PYTHON_DIFFERENCES : []) {
     if (!files.includes(file)) continue;
+    const listed = tests === "all"
+      ? results.map(({ test }) => test).filter((test) => test.startsWith(`${file}::`))
+      : tests.map((name) => `${file}::${name}`);
     const explained = [...unexplained].filter(({ test, failures }) =>
-      tests.some((name) => test === `${file}::${name}`) &&
-      failures.every((message) => symptom.test(message))
+      listed.includes(test) && failures.every((message) => symptom.test(message))
     );
     for (const result of explained) unexplained.delete(result);
     notes.push(`expected, ${explained.length} in ${file}: ${reason}`);
-    for (const name of tests) {
-      if (explained.some(({ test }) => test === `${file}::${name}`)) continue;
-      problems.push(`${file}::${name} no longer fails with ${symptom}`);
+    for (const name of listed) {
+      if (explained.some(({ test }) => test === name)) continue;
+      problems.push(`${name} no longer fails with ${symptom}`);
     }
   }
   for (const { test, failures } of unexplained) problems.push(`${test}: ${failures.join("\n")}`);

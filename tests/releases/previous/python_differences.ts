@@ -7,7 +7,7 @@
 export interface PythonDifference {
   readonly file: string;
   /** The functions with their parameters, as pytest names them. Each must fail. */
-  readonly tests: readonly string[];
+  readonly tests: readonly string[] | "all";
   /** The message with which each fails. */
   readonly symptom: RegExp;
   readonly reason: string;
@@ -40,50 +40,36 @@ export const PYTHON_DIFFERENCES: readonly PythonDifference[] = [
     reason: "The test lists all classes with methods, to which those of the store were added.",
   },
   {
-    file: "test_outages.py",
+    file: "test_lifetimes.py",
+    tests: casesOf("test_a_value_and_a_state_have_up_to_256_kib", ["blocking", "asyncio"]),
+    symptom: /DID NOT RAISE/,
+    reason: "The test expects a job to die of a step above 256 KiB, which large values now allow.",
+  },
+  {
+    file: "test_testing.py",
+    tests: ["test_children_have_the_limits_of_a_server"],
+    symptom: /'done' == 'dead'/,
+    reason: "The test expects a parent to die of 512 KiB of steps, which large values now allow.",
+  },
+  {
+    file: "test_cut_off.py",
     tests: casesOf(
-      "test_the_calls_of_a_handler_wait_until_its_attempt_ends",
-      ["dead", "silent", "overloaded"],
-      [
-        "step",
-        "step with a message",
-        "save",
-        "send",
-        "sleep",
-        "sleep_until",
-        "wait_for",
-        "children",
-      ],
-      ["Job", "AsyncJob"],
+      "test_only_the_option_aborts_a_job_a_lease_after_its_last_renewal",
+      ["case0", "case1", "case2"],
     ),
-    symptom: /Extra items in the left set:\s+'(waive|restart)'/,
-    reason: "The test lists all methods of a job, to which `restart` and `waive` were added.",
-  },
-  {
-    file: "test_resources.py",
-    tests: ["test_many_threads_share_few_sockets"],
-    symptom: /^AttributeError: 'IdleConnections' object has no attribute 'values'/,
-    reason: "The test counts the connections in a private pool.",
-  },
-  {
-    file: "test_resources.py",
-    tests: ["test_the_result_of_an_ended_job_does_not_queue_behind_other_waits"],
-    symptom: /^AttributeError: .*Permits object .* has no attribute 'acquire'/,
+    symptom: /\[\] == \[call\('lost'/,
     reason: "The test replaces a method of a private class.",
   },
   {
-    file: "test_transports.py",
-    tests: [
-      ...casesOf(
-        "test_a_response_is_read_wherever_it_is_cut_and_no_part_of_it_counts_as_whole",
-        ["plain", "chunked", "hint", "gzip"],
-      ),
-      ...casesOf(
-        "test_requests_share_a_connection_and_keep_the_path_of_a_proxy",
-        ["blocking", "asyncio"],
-      ),
-    ],
-    symptom: /At index 0 diff: HttpResponse\(status=200,/,
-    reason: "The test compares a private tuple, which now also names the responding server.",
+    file: "test_pooling.py",
+    tests: ["test_a_refusal_is_still_read_after_the_error_of_macos"],
+    symptom: /^TypeError: _send\(\) takes 3 positional arguments/,
+    reason: "The test replaces a private function, which has gained a parameter.",
+  },
+  {
+    file: "test_silence.py",
+    tests: "all",
+    symptom: /'trilog\._transport'.* has no attribute 'CONNECT_TIMEOUT'/,
+    reason: "The fixture of all tests replaces a private constant, which has moved.",
   },
 ];
