@@ -59,11 +59,11 @@ export const command = defineCommand({
     },
     limit: {
       type: "duration",
-      help: "processor time for one run of a scenario (default: 30s, 1m for Python, 2m for Go)",
+      help: "CPU time for one run of a scenario (default: 30s, 1m for Python, 2m for Go)",
     },
     total: {
       type: "duration",
-      help: "processor time for one submission (default: 10m, 20m for Python, 30m for Go)",
+      help: "CPU time for one submission (default: 10m, 20m for Python, 30m for Go)",
     },
     unsandboxed: {
       type: "boolean",

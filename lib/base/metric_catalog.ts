@@ -162,7 +162,7 @@ const SERVER_METRICS = {
     "outcome",
   ),
   trilog_overload_refusals_total: counter(
-    "The requests with new messages that were refused for lack of processor time.",
+    "The requests with new messages that were refused for lack of CPU time.",
   ),
   trilog_running_calls: gauge("Requests of trilog's own protocol that are in progress."),
   trilog_received_bytes_total: counter("Bytes received from the network."),

@@ -684,7 +684,7 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
       "Further requests are refused with `overloaded`.",
     ],
     [
-      "Appends that wait in a server that is short of processor time",
+      "Appends that wait in a server that is short of CPU time",
       `${count(limits.waitingAppends)} for ${time(limits.appendWaitMs)}, with ` +
       `${size(limits.waitingAppendBytes)} in trilog's protocol or ` +
       `${size(limits.waitingBodyBytes)} over HTTP`,

@@ -33,6 +33,6 @@ export function usageError(action: string, choices: string, group: string): Tril
 export const skipReportedFlag = {
   skipReported: {
     type: "boolean",
-    help: "leave out the dead children whose parents have been told of their deaths",
+    help: "leave out the dead children whose parents already know that they failed",
   },
 } as const;

@@ -86,11 +86,11 @@ export interface JobChangeResult {
   /** The number of jobs that were retried or cancelled. */
   readonly count: number;
   readonly freedIds: number;
-  /** The number of selected dead children whose parents had been told of their deaths. */
+  /** The number of selected dead children whose parents already knew that they had failed. */
   readonly reported: number;
   /** The number of the cancelled jobs that run on until their running steps are stored. */
   readonly cancelling: number;
-  /** The number of dead jobs that were not retried, because their deaths have sent messages. */
+  /** The number of dead jobs that were not retried, because their clean-up messages were sent. */
   readonly cleanedUp: number;
 }
 

@@ -166,7 +166,7 @@ export interface JobRetryOptions {
    */
   readonly includeMissingErrors?: boolean | undefined;
   /**
-   * Whether a retry leaves out the dead children whose parents have been told of their deaths, and may
+   * Whether a retry leaves out the dead children whose parents already know that they failed, and may
    * have compensated for them. It defaults to false. In a queue with steps, it needs feature level 7.
    */
   readonly skipReported?: boolean | undefined;

@@ -17,7 +17,7 @@ export interface RerunOptions {
    */
   readonly cancelOriginals?: boolean | undefined;
   /**
-   * Whether a filter leaves out the dead children whose parents have been told of their deaths, and
+   * Whether a filter leaves out the dead children whose parents already know that they failed, and
    * may have compensated for them. Defaults to false.
    */
   readonly skipReported?: boolean | undefined;
@@ -97,7 +97,7 @@ export interface RerunReport {
   /** The dead originals that were not cancelled, by reason. `rerun` always sets it. */
   readonly stillDead?: readonly StillDeadJobs[];
   /**
-   * The number of matching children whose parents had been told of their deaths. With `skipReported`
+   * The number of matching children whose parents already knew that they had failed. With `skipReported`
    * they were left out, and otherwise run again. It is absent if there were none.
    */
   readonly reported?: number;

@@ -273,7 +273,7 @@ export interface JobLifetime {
    * or if the caller lacks the `consume` permission for its queue.
    */
   readonly state: unknown;
-  /** Whether the job's death has sent messages, so that it cannot be retried. */
+  /** Whether the dead job has sent its clean-up messages, so that it cannot be retried. */
   readonly isCleanedUp: boolean;
   /** Whether the job is cancelled once its running steps are stored. */
   readonly isCancelling: boolean;

@@ -168,7 +168,7 @@ export const changeJobsMethod = method(
     jobs: t.list(expectedJobs),
     /** Whether to skip the dead jobs whose work a rerun has taken over. */
     skipsOriginals: t.since(RETIRED_JOBS_LEVEL, t.flag, false),
-    /** Whether to skip the dead children whose parents have been told of their deaths. */
+    /** Whether to skip the dead children whose parents already know that they failed. */
     skipsReported: t.since(WORKFLOWS_LEVEL, t.flag, false),
     /** Whether a running job with a version is cancelled without waiting for its running steps. */
     force: t.since(WORKFLOW_VERSIONS_LEVEL, t.flag, false),
@@ -185,7 +185,7 @@ export const changeJobsMethod = method(
     reported: t.since(WORKFLOWS_LEVEL, t.whole, 0),
     /** The number of changed jobs that are cancelled only once their running steps are stored. */
     cancelling: t.since(WORKFLOW_VERSIONS_LEVEL, t.whole, 0),
-    /** The number of dead jobs that were not retried, because their deaths have sent messages. */
+    /** The number of dead jobs that were not retried, because their clean-up messages were sent. */
     cleanedUp: t.since(WORKFLOW_VERSIONS_LEVEL, t.whole, 0),
   },
   MANAGE,

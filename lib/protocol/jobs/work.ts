@@ -520,9 +520,9 @@ export const deadJobsMethod = method(
   },
   {
     jobs: t.whole,
-    /** The number of children among them whose parents had been told of their deaths. */
+    /** The number of children among them whose parents already knew that they had failed. */
     reported: t.since(WORKFLOWS_LEVEL, t.whole, 0),
-    /** The number of jobs that were not revived, because their deaths have sent messages. */
+    /** The number of jobs that were not revived, because their clean-up messages were sent. */
     cleanedUp: t.since(WORKFLOW_VERSIONS_LEVEL, t.whole, 0),
   },
   WORK,

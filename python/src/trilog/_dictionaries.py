@@ -350,7 +350,7 @@ class LifetimeDict(TypedDict):
     #: The state of the last restart. It is None if the job has not restarted, or if the caller
     #: lacks the `consume` permission for its queue.
     state: Any
-    #: Whether the job's death has sent messages, so that it cannot be retried.
+    #: Whether the dead job has sent its clean-up messages, so that it cannot be retried.
     cleaned_up: bool
     #: Whether the job is cancelled once its running steps are stored.
     cancelling: bool

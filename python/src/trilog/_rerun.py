@@ -65,7 +65,7 @@ class RerunReport:
     retired: int = 0
     #: The dead originals that were not cancelled, by reason.
     still_dead: list[StillDeadJobs] = field(default_factory=list)
-    #: The number of matching children whose parents had been told of their deaths.
+    #: The number of matching children whose parents already knew that they had failed.
     reported: int = 0
 
 

@@ -54,7 +54,7 @@ export function withoutOriginals(
   return { jobs: kept, originals: removed };
 }
 
-/** Removes and counts the dead children whose parents have been told of their deaths. */
+/** Removes and counts the dead children whose parents already know that they failed. */
 export function withoutReported(
   machine: GroupMachine,
   group: string,

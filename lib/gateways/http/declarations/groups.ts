@@ -246,11 +246,11 @@ export const warnings = optional(list(text), "What the caller should know. It is
 
 export const skipReported = optional(
   flag,
-  "Leaves out the dead children whose parents have been told of their deaths.",
+  "Leaves out the dead children whose parents already know that they failed.",
 );
 export const reported = optional(
   whole,
-  "The number of selected children whose parents had been told of their deaths. It is absent if 0.",
+  "The number of selected children whose parents already knew that they had failed. It is absent if 0.",
 );
 
 const retryTimes = {
@@ -437,7 +437,7 @@ export const GROUP_ROUTES = {
       reported,
       cleaned_up: optional(
         whole,
-        "The number of dead jobs that were not retried, because their deaths have sent messages with `if_dead`. It is absent if 0.",
+        "The number of dead jobs that were not retried, because their clean-up messages with `if_dead` were already sent. It is absent if 0.",
       ),
     },
     operation: "retryJobs",

@@ -105,7 +105,7 @@ const jobLifetime = record("JobLifetime", {
   ),
   cleaned_up: required(
     flag,
-    "Whether the job's death has sent messages, so that it cannot be retried.",
+    "Whether the dead job has sent its clean-up messages, so that it cannot be retried.",
   ),
   cancelling: required(flag, "Whether the job is cancelled once its running steps are stored."),
   mismatch: required(

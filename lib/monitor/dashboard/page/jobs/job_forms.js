@@ -38,12 +38,12 @@ const SKIP_REPORTED = "skip reported";
 
 export function SkipReportedChoice() {
   if (store.entries.get("cluster")?.cannotSkipReported) {
-    return html`<p>This includes children whose parents have been told of their deaths, and may have
+    return html`<p>This includes children whose parents already know that they failed, and may have
       compensated for them. Leaving them out needs feature level 7.</p>`;
   }
   return html`
     <${Choice} name=${SKIP_REPORTED}
-      isChosen>Leave out the children whose parents have been told of their deaths.<//>
+      isChosen>Leave out the children whose parents already know that they failed.<//>
   `;
 }
 

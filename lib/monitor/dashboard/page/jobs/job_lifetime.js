@@ -42,7 +42,8 @@ export function Lifetime({ lifetime }) {
     "Restarts": restarts > 0 && formatInteger(restarts),
     "Messages at the end": endMessagesText(lifetime.end_messages),
     "Cancelling": lifetime.cancelling && "It ends once its running steps are stored.",
-    "Cleaned up": lifetime.cleaned_up && "Its death has sent messages, so it cannot be retried.",
+    "Cleaned up": lifetime.cleaned_up &&
+      "It has sent its clean-up messages, so it cannot be retried.",
   }).filter(([, text]) => text);
   if (facts.length === 0) return null;
   const fact = ([title, text]) =>

@@ -55,8 +55,10 @@ export async function retryEach(jobs, change = changeJobs, fields = {}) {
   const text = `Retried ${countJobs(retried)}.` +
     (skipped === 0
       ? ""
-      : ` Left out ${countJobs(skipped)} whose death a parent has been told of.`) +
-    (cleanedUp === 0 ? "" : ` Left out ${countJobs(cleanedUp)} whose death has sent a clean-up.`);
+      : ` Left out ${countJobs(skipped)} whose parents already know that they failed.`) +
+    (cleanedUp === 0
+      ? ""
+      : ` Left out ${countJobs(cleanedUp)} whose clean-up messages were already sent.`);
   if (remaining > 0) {
     const rest = `${countJobs(remaining)} of ${[...failures.keys()].join(", ")} may still be dead`;
     throw new Error(`${[...new Set(failures.values())].join(". ")}. ${text} ${rest}.`);
