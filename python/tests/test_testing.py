@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import re
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
@@ -9,7 +10,7 @@ import pytest
 from processes import BINARY, eventually, fails_with
 
 import trilog
-from trilog.testing import SentMessage, Server, Wait, run_job_async
+from trilog.testing import SentMessage, Server, Wait, run_job, run_job_async
 
 pytest_plugins = ["trilog.testing.plugin"]
 
@@ -259,3 +260,31 @@ def test_a_test_reads_the_history_of_a_job(trilog_server):
     assert asyncio.run(read()) == history
     with fails_with("no_such_job", "order-4"):
         orders.job(id="order-4").history()
+
+
+@pytest.mark.parametrize(("count", "size"), [(30, 20_000), (900, 14_000)])
+def test_received_signals_count_towards_the_record(count, size):
+    chat = client.workflow("chat", version=1)
+    stored = trilog.Signal("message", "y" * size)
+
+    @chat.handler
+    def listen(job):
+        for at in range(count - 30):
+            job.step(f"step {at}", lambda _: None)
+        for at in range(30):
+            job.wait_for(f"message {at}", signals=["message"])
+
+    ended = run_job(chat, None, signals=[stored] * 30)
+    assert ended.state == "dead"
+    assert re.search(r"received signals, .* 524,288 bytes .* job\.restart", str(ended.errors[0]))
+
+
+def test_omitted_outcomes_cause_one_warning(caplog):
+    agent, tool = client.workflow("agent", version=1), client.workflow("tool", version=1)
+    tool.handler(lambda _: "x" * 50_000)
+    agent.handler(
+        lambda job: [job.children(f"turn {at}", [tool.child(1)])[0].omitted for at in range(10)]
+    )
+    assert run_job(agent, None).result == [False] * 8 + [True] * 2
+    [warning] = caplog.messages
+    assert "without their results or errors in 'turn 8'" in warning

@@ -20,3 +20,15 @@ Deno.test("a timeline escapes every text that a job has stored", () => {
   assertEquals(lines.filter((line) => line.startsWith("children of")).length, 1);
   assertEquals(lines.filter((line) => /[\p{Cc}\p{Cf}]/u.test(line)), []);
 });
+
+Deno.test("a timeline has the command that retries each dead child", () => {
+  const ending = { state: "dead", value: null, error: "no", isOmitted: false };
+  const child = { group: "mail.send", topic: "mail", partition: 0, isSent: true, ending };
+  const children = [{ ...child, offset: 6 }, { ...child, offset: 7, awaitsRetry: true }];
+  const steps = [{ name: "all", kind: "children", startedAtMs: 1, endedAtMs: null, children }];
+  const lines = timelineLines({ state: "suspended", errors: [] }, { steps, signals: [] }, 4, 100);
+  assertEquals(
+    lines.filter((line) => line.includes("trilog")).map((line) => line.trim()),
+    ["trilog job retry mail.send mail/0/7"],
+  );
+});

@@ -29,6 +29,7 @@ import { explainSubject } from "../../monitor/explain/subjects.ts";
 import { findingLines } from "../../consensus/diagnosis/format_findings.ts";
 import { type ManagerCall, serverCaller } from "../shared/managers_client.ts";
 import { outputWidth } from "../shared/cluster_view.ts";
+import { withDeadChildren } from "./dead_children.ts";
 import { withLongestLines } from "./longest_lines.ts";
 import { withBootstrapFlag } from "../../monitor/explain/remedies/bootstrap_flag.ts";
 
@@ -68,7 +69,8 @@ export async function explain(
     systemClock.wallMs(),
   );
   const { behind: _, ...startSettings } = recentHistory;
-  const jobs = await withLongestLines(allJobReports(contacts.values()), status, callServer);
+  const reports = await withLongestLines(allJobReports(contacts.values()), status, callServer);
+  const jobs = await withDeadChildren(reports, args.subject, status, callServer);
   const observations = { stale, contacts, progress, stuck, lags, jobs, ...startSettings };
   const evidence = evidenceOf(status, observations);
   const rawFindings = flags.ifDown === undefined || stale

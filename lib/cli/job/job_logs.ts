@@ -25,7 +25,7 @@ export function showJobLogs(
   { flags, args, terminal, json }: Invocation<FlagValues<typeof logsFlags>, JobArgs>,
 ): Promise<number> {
   const { group } = args;
-  const target = targetOf(referenceOf("show the log of a job", args, flags.id));
+  const target = targetOf(referenceOf("logs", args, flags.id));
   return withGroupClient(flags, args.group, async (client) => {
     const logTopic = (await client.jobs(group).describe()).settings.history?.logTopic;
     if (!logTopic) {

@@ -50,14 +50,14 @@ export function rerunCommand(invocation: RerunInvocation): Promise<number> {
   const hasFilter = names.some((name) => flags[name] !== undefined);
   if ((args.address ?? flags.id) !== undefined) return rerunOne(invocation);
   if (!hasFilter) {
-    throw usageError("run jobs again", "an address, --id or a filter such as --state", args.group);
+    throw usageError("rerun", "an address, --id or a filter such as --state", args.group);
   }
   return rerunMatching(invocation);
 }
 
 function rerunOne({ flags, args, terminal, json }: RerunInvocation): Promise<number> {
   const { group } = args;
-  const reference = referenceOf("run a job again", args, flags.id);
+  const reference = referenceOf("rerun", args, flags.id);
   return withGroupClient(flags, group, async (client) => {
     const conditions = filterOf({ ...flags, address: undefined }, client.clock.wallMs());
     const options = { tag: flags.tag, cancelOriginals: flags.cancelOriginals };

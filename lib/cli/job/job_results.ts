@@ -48,7 +48,7 @@ export const resultsFlags = {
 export function waitForJob(
   { flags, args, terminal, json }: Invocation<FlagValues<typeof waitFlags>, JobArgs>,
 ): Promise<number> {
-  const reference = referenceOf("wait for job", args, flags.id);
+  const reference = referenceOf("wait", args, flags.id);
   const { timeout: timeoutMs = Infinity } = flags;
   return withGroupClient(flags, args.group, async (client) => {
     const reader = client.jobs(args.group).statusReader(reference);

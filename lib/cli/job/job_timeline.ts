@@ -15,6 +15,7 @@ import type { JobDetails } from "../../client/jobs/job_types.ts";
 import type { ShownChild, WireTimeline } from "../../protocol/mod.ts";
 import { right, tableLines } from "../../terminal/table.ts";
 import { timestampText } from "../consume/message_printer.ts";
+import { jobCommand } from "./job_arguments.ts";
 import { cell } from "./job_view.ts";
 
 export type Timeline = Omit<WireTimeline, "next">;
@@ -161,9 +162,20 @@ function childLines(children: readonly ShownChild[], maxWidth: number): string[]
   return [
     ...tableLines(["GROUP", "JOB", "STATE", "RESULT"], rows, maxWidth),
     ...rest > 0 ? [`and ${counted(rest, "more job")}, which --json lists`] : [],
-    ...children.some(({ awaitsRetry }) => awaitsRetry)
-      ? ["this job waits for its dead children; continue it with trilog job retry GROUP JOB"]
-      : [],
+    ...repairLines(children.filter(({ awaitsRetry }) => awaitsRetry)),
+  ];
+}
+
+function repairLines(dead: readonly ShownChild[]): string[] {
+  if (dead.length === 0) return [];
+  const commands = dead.slice(0, MAX_LISTED_CHILDREN).map(({ group, topic, partition, offset }) =>
+    jobCommand("retry", group, formatJobAddress({ topic, partition: partition!, offset: offset! }))
+  );
+  const rest = dead.length - commands.length;
+  return [
+    "this job waits for its dead children; fix the cause, and continue it with:",
+    ...commands.map((command) => `  ${command}`),
+    ...rest > 0 ? [`  and likewise for ${counted(rest, "more job")}`] : [],
   ];
 }
 

@@ -157,7 +157,7 @@ export function listJobs(
 export function showJob(
   { flags, args: { group, address }, ...output }: Invocation<FlagValues<typeof showFlags>, JobArgs>,
 ): Promise<number> {
-  const reference = referenceOf("show job", { group, address }, flags.id);
+  const reference = referenceOf("show", { group, address }, flags.id);
   return withGroupClient(flags, group, async (client) => {
     const job = await client.jobs(group).reading(optionalJsonText).get(reference);
     if (job !== null) await printJob(client, group, job, output);
@@ -300,7 +300,7 @@ function changeJobs(
       1
   ) {
     const choices = "an address, or --id, or a filter (--state, --topic, --error, --key)";
-    throw usageError(`${action} jobs`, choices, group);
+    throw usageError(action, choices, group);
   }
   const reference = address ?? (id === undefined ? null : { id });
   return withGroupClient(flags, group, async (client) => {

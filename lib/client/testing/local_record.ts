@@ -16,6 +16,7 @@ import {
   type StepKind,
 } from "../../protocol/jobs/job_steps.ts";
 import { MAX_JOB_VALUES_BYTES, MAX_UNMOVED_VALUE_BYTES } from "../../protocol/jobs/large_values.ts";
+import { recordLimitText, roomAdvice, STEP_BYTES } from "../../protocol/jobs/record_limit.ts";
 import type { StepCall } from "../workflows/step_host.ts";
 
 export const OWN_CURSORS: readonly string[] = [DEFAULTS_CURSOR, FAILURES_CURSOR];
@@ -27,6 +28,10 @@ interface StoredEntry {
   readonly error: StepFailure | null;
 }
 
+function bytesOfName(name: string): number {
+  return STEP_BYTES + utf8Length(name);
+}
+
 export class LocalRecord {
   /** The steps that have ended, each with the JSON text of its value. */
   private readonly ended = new Map<string, StoredEntry>();
@@ -34,7 +39,7 @@ export class LocalRecord {
   /** The size of the last restart's state, and of the messages for the end of the job. */
   lifetimeBytes = 0;
 
-  constructor(private readonly options: ValueOptions) {}
+  constructor(private readonly options: ValueOptions & { readonly version?: number | undefined }) {}
 
   get size(): number {
     return this.ended.size;
@@ -82,7 +87,7 @@ export class LocalRecord {
     }
   }
 
-  /** Returns the limit that a step would exceed, or null. A server also counts some overhead. */
+  /** Returns the limit that a step would exceed, or null. A server counts a little more. */
   exceededLimitOf({ kind, name, value }: Pick<StepCall, "kind" | "name" | "value">): string | null {
     if (!this.ended.has(name) && this.ended.size >= MAX_STEPS) {
       return `a job has at most ${groupedNumber(MAX_STEPS)} steps`;
@@ -95,11 +100,9 @@ export class LocalRecord {
       return `the steps of a job have at most ${groupedNumber(MAX_JOB_VALUES_BYTES)} bytes`;
     }
     const ownBytes = kind === "step" ? Math.min(bytes, MAX_UNMOVED_VALUE_BYTES) : bytes;
-    if (this.bytesWithout(name) + ownBytes <= MAX_RECORD_BYTES) {
-      return null;
-    }
-    const limit = `at most ${groupedNumber(MAX_RECORD_BYTES)} bytes`;
-    return `the cursors, waits, children and step names of a job have ${limit}`;
+    if (this.bytesWithout(name) + bytesOfName(name) + ownBytes <= MAX_RECORD_BYTES) return null;
+    const advice = roomAdvice(Boolean(this.options.version));
+    return `${recordLimitText(MAX_RECORD_BYTES, false)}. ${advice}`;
   }
 
   /** Counts the result or the error of a child, or returns false if a server would omit it. */
@@ -115,7 +118,9 @@ export class LocalRecord {
   private bytesWithout(name: string | null): number {
     let bytes = this.bytesOfChildren + this.lifetimeBytes;
     for (const [other, step] of this.ended) {
-      if (other === name || step.kind === "children") continue;
+      if (other === name) continue;
+      bytes += bytesOfName(other);
+      if (step.kind === "children") continue;
       bytes += step.kind === "step" ? Math.min(step.bytes, MAX_UNMOVED_VALUE_BYTES) : step.bytes;
     }
     return bytes;

@@ -107,7 +107,7 @@ export async function readTimeline(
   address: PinnedAddress,
   needsAllValues = false,
 ): Promise<Timeline> {
-  const timeline = await readPages(access, group, address);
+  const timeline = await readTimelinePages(access, group, address);
   let roomBytes = needsAllValues ? Infinity : SHOWN_VALUE_BYTES;
   const shown = (largeValuesIn(timeline.steps) ?? []).reverse()
     .filter(({ bytes }) => bytes <= roomBytes && (roomBytes -= bytes) >= 0).reverse();
@@ -123,7 +123,8 @@ export async function readTimeline(
   return { ...timeline, steps };
 }
 
-async function readPages(
+/** Returns a job's timeline without its large values. */
+export async function readTimelinePages(
   access: Access,
   group: string,
   { topic, partition, offset, raftGroupId }: PinnedAddress,

@@ -131,7 +131,9 @@ export class WaitCalls {
       for (const { reset } of sources) reset();
       return wait();
     });
-    return await waits.childOutcomesOf(answer, sources);
+    const outcomes = await waits.childOutcomesOf(answer, sources);
+    if (outcomes.some(({ isOmitted }) => isOmitted)) this.state.advice.omittedOutcomes(name);
+    return outcomes;
   }
 
   private async messagesOfChildren(name: string, sources: Children) {

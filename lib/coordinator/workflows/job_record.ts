@@ -18,6 +18,7 @@ import { type ParentLink, parentLink } from "../../protocol/jobs/parent_link.ts"
 import { WORKFLOWS_LEVEL } from "../../base/levels.ts";
 import { type EndMessage, type Lifetime, lifetimeField } from "../../protocol/jobs/job_versions.ts";
 import { bytesOfSent } from "../../protocol/jobs/job_messages.ts";
+import { STEP_BYTES } from "../../protocol/jobs/record_limit.ts";
 import { type LargeValue, valueReferenceField } from "../../protocol/jobs/large_values.ts";
 
 /** All times of a stored step are log times. */
@@ -61,7 +62,6 @@ export type JobRecord = t.Decoded<typeof jobRecord>;
 
 /** Each part of a record counts as this many bytes, in addition to its texts. */
 const RECORD_BYTES = 200;
-const STEP_BYTES = 150;
 const CHILD_BYTES = 100;
 const NAME_BYTES = 24;
 const LIFETIME_BYTES = 100;

@@ -4,6 +4,7 @@ import { groupedNumber } from "../../base/text/units.ts";
 import { visible } from "../../base/text/visible.ts";
 import { type StepRequest, WAKE_SIGNAL } from "../../protocol/jobs/job_steps.ts";
 import { MAX_END_MESSAGES_BYTES, MAX_STEP_VALUE_BYTES } from "../../protocol/jobs/job_versions.ts";
+import { recordLimitText, roomAdvice } from "../../protocol/jobs/record_limit.ts";
 import type { Round } from "../jobs/dispatch/round.ts";
 import { problemOfJson } from "../jobs/results/result_batch.ts";
 import {
@@ -14,6 +15,7 @@ import {
   bytesOfStep,
   bytesOfStepValues,
   isOpen,
+  isVersioned,
   type JobRecord,
   lifetimeOf,
   SIGNAL_ID_BYTES,
@@ -135,9 +137,7 @@ export class RecordGrowth {
           `${advice}`,
       };
     }
-    const advice = request.version > 0
-      ? "Call job.restart (continue-as-new) more often, or divide the work among child jobs"
-      : "Divide the work among child jobs";
+    const advice = roomAdvice(request.version > 0 || isVersioned(record));
     if ((record?.steps.length ?? 0) + added.count > stepsPerJob) {
       return { reason: `a job has at most ${groupedNumber(stepsPerJob)} steps. ${advice}` };
     }
@@ -157,9 +157,7 @@ export class RecordGrowth {
     const bytes = (record?.bytes ?? 0) - signalIds.length * SIGNAL_ID_BYTES + added.bytes;
     if (bytes <= stepBytesPerJob) return null;
     const mayUseDisk = request.knowsLargeValues && this.options.level() >= LARGE_VALUES_LEVEL;
-    const subject = mayUseDisk ? "the cursors, waits, children and step names" : "the steps";
-    const limit = `at most ${groupedNumber(stepBytesPerJob)} bytes`;
-    return { reason: `${subject} of a job have ${limit}. ${advice}`, mayUseDisk };
+    return { reason: `${recordLimitText(stepBytesPerJob, !mayUseDisk)}. ${advice}`, mayUseDisk };
   }
 
   /** Returns why a signal finds no room, or else counts the signal and returns null. */

@@ -32,6 +32,7 @@ from ._records import (
 )
 from ._requests import Operation, T
 from ._steps import uncalled_steps, waits
+from ._steps.advice import Advice
 from ._steps.lazy_steps import LazySteps
 from ._steps.messages import SENT_HEADER
 from ._steps.names import Ended
@@ -39,6 +40,7 @@ from ._steps.step_timeout import run_within
 from ._steps.steps import Steps
 from ._steps.task_order import TaskOrder
 from ._steps.thread_order import ThreadOrder
+from ._steps.unawaited_calls import UnawaitedCalls
 from ._steps.wait_calls import RESTART, WaitCalls
 from ._transport import Transport
 from ._verdicts import SIGNAL_SECONDS, is_final_failure
@@ -183,6 +185,8 @@ class BaseJob(Generic[Input]):
         return WaitCalls(self._attempt, self._steps)
 
     def _outcomes_of(self, wait: waits.Wait, answer: list[Fields]) -> list[ChildOutcome[Any]]:
+        if any(child.get("omitted") for child in answer):
+            Advice(self._attempt).omitted_outcomes(wait.name)
         with self._steps.retrying_errors():
             return waits.outcomes_of(wait, answer)
 
@@ -462,6 +466,7 @@ class AsyncJob(BaseJob[Input]):
     def __init__(self, transport: AsyncTransport, attempt: Attempt, data: Input) -> None:
         super().__init__(attempt, data)
         self._run = transport.run
+        self._unawaited = UnawaitedCalls(attempt, self._lazy_steps)
         if (lazy := self._lazy_steps) is not None:
             self._order = TaskOrder(lazy.next_position, lazy.warn_about_slow_step)
             if lazy.created is not None:
@@ -522,6 +527,7 @@ class AsyncJob(BaseJob[Input]):
         In a workflow, `timeout` fails one try with a `TimeoutError`, and cancels the task in which
         `run` then runs. A late value and its messages are discarded, but a late effect is possible.
         """
+        self._unawaited.review()
         seconds = self._steps.timeout_of(name, timeout)
         if ended := self._steps.claim_step(name, run, retries):
             value = await self._replayed(name, ended)
@@ -599,6 +605,7 @@ class AsyncJob(BaseJob[Input]):
 
     async def save(self, name: str, value: object, *, messages: Iterable[NewMessage] = ()) -> None:
         """See `Job.save`."""
+        self._unawaited.review()
         with self._steps.retrying_errors():
             async with self._accepting_cancellation():
                 messages = list(messages)
@@ -648,10 +655,12 @@ class AsyncJob(BaseJob[Input]):
 
     async def restart(self, state: Input) -> NoReturn:
         """See `Job.restart`."""
+        self._unawaited.review_last(may_tasks_start=True)
         await self._send_when_idle(RESTART, self._waits.restart(self._waits.claim_restart(state)))
         raise AssertionError("a restart has returned")
 
     async def _wait(self, wait: waits.Wait) -> Any:
+        self._unawaited.review()
         claimed = self._waits.claim(wait)
         if not isinstance(claimed, Ended):
             return await self._send_when_idle(wait.name, self._waits.store(wait, claimed))
@@ -708,7 +717,9 @@ class AsyncJob(BaseJob[Input]):
         """See `Job._call`."""
         lazy = self._lazy_steps
         if lazy is None:
-            return self._unless_steps_were_missing(await handler(self))
+            returned = await handler(self)
+            self._unawaited.review_last(may_tasks_start=True)
+            return self._unless_steps_were_missing(returned)
         if lazy.new_defaults is not None:
             await self._run(lazy.get().store_defaults(lazy.new_defaults))
         result, error = None, None
@@ -718,6 +729,7 @@ class AsyncJob(BaseJob[Input]):
             lazy.note_return()
             # A task that the handler has just created may not have called its step yet.
             await asyncio.sleep(0)
+            self._unawaited.review_last()
             if lazy.end_if_unused():
                 return result
             await self._await_stored_calls()

@@ -96,7 +96,32 @@ Deno.test("the results of children count towards their parent's steps, and are o
   const { errors } = await runJob(plain, async (job) => {
     for (const name of ["a", "b", "c"]) await job.save(name, "x".repeat(200_000));
   }, 1);
-  assertMatch(errors[0].message, /the cursors, .* have at most 524,288 bytes/);
+  assertMatch(errors[0].message, /cursors .* have at most 524,288 bytes/);
+});
+
+Deno.test("received signals count towards the record, and so does the overhead of each step", async () => {
+  const chat = client.workflow("chat", { version: 1 });
+  for (const [steps, size] of [[0, 20_000], [870, 14_000]]) {
+    const signals = Array(30).fill({ name: "message", value: "y".repeat(size) });
+    const listen = async (job) => {
+      for (let at = 0; at < steps; at += 1) await job.step(`step ${at}`, () => {});
+      for (let at = 0; at < 30; at += 1) await job.waitFor(`m${at}`, { signals: ["message"] });
+    };
+    const { state, errors } = await runJob(chat, listen, null, { signals });
+    assertMatch(`${state} ${errors}`, /^dead .*received signals, .* 524,288 .* job\.restart/);
+  }
+});
+
+Deno.test("omitted outcomes cause one warning", async () => {
+  const agent = client.workflow("agent", { version: 1 });
+  const [{ error }, lines] = [console, []];
+  console.error = (line) => lines.push(line);
+  await runJob(agent, async (job) => {
+    if (job.parent) return "x".repeat(50_000);
+    for (let at = 0; at < 10; at += 1) await job.children(`turn ${at}`, [agent.child(1)]);
+  }, 1).finally(() => console.error = error);
+  assertEquals(lines.length, 1);
+  assertMatch(lines[0], /without their results or errors in "turn 8"/);
 });
 
 Deno.test("a queue without steps has none in a test either, and each run has its own key", async () => {

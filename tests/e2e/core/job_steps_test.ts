@@ -55,7 +55,9 @@ processes.test("the command line shows a job's timeline, signals it, and runs it
   assertMatch(await run("group describe orders"), /0 running, 1 suspended, 0 dead.*SUSPENDED/s);
   assertMatch(await run("why orders/0/0"), /suspended$/m);
   const early = "job signal orders --id order-1 --name early";
-  assertEquals(await run(early), 'sent signal "early" to job "order-1"\n');
+  const sent = await harness.run([...early.split(" "), "--bootstrap", address]);
+  assertEquals(sent.stdout, 'sent signal "early" to job "order-1"\n');
+  assertStringIncludes(sent.stderr, 'the job is waiting for "yes" or "no". It keeps "early"');
   assertEquals(JSON.parse(await run(early, "--json")).stored, false);
   // Any new signal makes the job run again, because its handler may now wait for that name.
   job = await take();

@@ -182,6 +182,11 @@ export const JOB_FINDINGS = {
         "cancel it.",
     },
   },
+  children_dead: {
+    level: "suspect",
+    meaning: "A suspended job waits until its dead child is retried or cancelled. Only " +
+      "`trilog explain QUEUE` looks for this, in a sample of the dead jobs.",
+  },
   jobs_lost: {
     level: "trouble",
     meaning: "The message of an unfinished job was deleted in the last " +

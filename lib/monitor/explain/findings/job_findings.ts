@@ -47,6 +47,7 @@ const QUEUE_RULES: readonly QueueRule[] = [
   fullLines,
   unsentLetters,
   deadJobs,
+  deadChildren,
   stuckKey,
   heldKey,
   failingJobs,
@@ -302,6 +303,20 @@ function deadJobs(queue: QueueReport, command: CommandLine): Statement | null {
         command(`job retry ${argumentWord(group)} --state dead`)
       }\`, or cancel the jobs. ${exception}To read their errors`,
     command: command(`job list ${argumentWord(group)} --state dead`),
+  };
+}
+
+function deadChildren(queue: QueueReport, command: CommandLine): Statement | null {
+  if (queue.deadChild === undefined) return null;
+  const { group, address, parent } = queue.deadChild;
+  const retry = command(`job retry ${argumentWord(group)} ${argumentWord(address)}`);
+  return {
+    ...codeAndLevel("children_dead"),
+    text: `Job ${parent} of ${termsOf(queue).label} waits for its dead child ${address}, and ` +
+      "other suspended jobs may wait for theirs",
+    advice: `Fix the cause, and then run \`${retry}\`. If you cancel the ` +
+      "child instead, its parent continues without its result. To read the child's error",
+    command: command(`job show ${argumentWord(group)} ${argumentWord(address)}`),
   };
 }
 

@@ -39,6 +39,12 @@ export interface QueueReport {
     readonly waiting: number;
     readonly keyCount: number;
   };
+  /** A dead job for which a job of this queue waits. `trilog explain` adds it for its subject. */
+  readonly deadChild?: {
+    readonly group: string;
+    readonly address: string;
+    readonly parent: string;
+  };
   /** The age of the oldest ready job, or 0 if no job is ready. */
   readonly oldestReadyMs: number;
   /** The part of that age which the limits for each key do not explain. It is null without them. */

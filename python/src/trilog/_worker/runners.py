@@ -14,7 +14,7 @@ from .. import _clock, _timers
 from .._async_transport import AsyncTransport
 from .._attempt import Attempt
 from .._errors import Release, awaiting_repair
-from .._job import AsyncJob, Job
+from .._job import Job
 from .._logs import running_attempt
 from .._middleware import Middleware, enter_async_middleware, enter_middleware
 from .._steps.large_values import load_values
@@ -24,6 +24,7 @@ from .context import ApplicationContext
 from .dispatcher import Dispatcher
 from .outcomes import complete, fail, input_of
 from .thread_end import start_application_thread
+from .watched_job import WatchedJob
 from .wrappers import Handler, awaitable_handler
 
 #: A thread ends after this time without a job. It may hold a connection to a database.
@@ -176,7 +177,7 @@ class TaskRunner:
             attempt.start_trace()
             if "large_values" in attempt.job:
                 await self._transport.run(load_values(attempt))
-            job, result = AsyncJob(self._transport, attempt, input_of(attempt)), None
+            job, result = WatchedJob(self._transport, attempt, input_of(attempt)), None
             async with contextlib.AsyncExitStack() as stack:
                 await enter_async_middleware(stack, _middleware_of(attempt), job)
                 try:

@@ -27,7 +27,7 @@ from ._local_run import LocalRun
 from ._replay import OWN_CURSORS, Replay
 from ._run_records import JobRun, SentMessage, Wait
 
-#: These seven values are those of a server.
+#: These eight values are those of a server.
 _DEFAULT_RETRIES = 12
 _CHILD_ERROR_CHARACTERS = 200
 _MAX_STEPS = 1_000
@@ -35,6 +35,7 @@ _MAX_RECORD_BYTES = 512 * 1024
 _MAX_BYTES_WITH_CHILDREN = 416 * 1024
 _MAX_VALUES_BYTES = 64 * 1024 * 1024
 _MAX_UNMOVED_BYTES = 64
+_STEP_BYTES = 150
 #: A handler that always releases its job would otherwise block the test for ever.
 _MAX_DELIVERIES = 10_000
 
@@ -208,10 +209,10 @@ class LocalJob:
 
     def store(self, name: str, kind: str, value: object) -> None:
         self._ended[name] = {"name": name, "kind": kind, "value": value}
-        if kind in ("step", "cursor"):
+        if kind != "children":
             self._sizes[name] = _size_of(value)
-            if name not in OWN_CURSORS:
-                self.run.steps[name] = value
+        if kind in ("step", "cursor") and name not in OWN_CURSORS:
+            self.run.steps[name] = value
 
     def store_failure(self, name: str, failure: Fields) -> None:
         if name in self._ended:
@@ -224,7 +225,7 @@ class LocalJob:
         self.run.messages.extend(map(_sent_message_of, messages))
 
     def exceeded_limit(self, name: str, value: object, *, is_step: bool) -> str | None:
-        """A server also counts some overhead for each step."""
+        """A server also counts some overhead for each child, and the unconsumed signals."""
         if name not in self._ended and len(self._ended) >= _MAX_STEPS:
             return f"a job has at most {_MAX_STEPS:,} steps"
         sizes = {**self._sizes, name: _size_of(value)}
@@ -232,8 +233,7 @@ class LocalJob:
         if sum(sizes[step] for step in steps) > _MAX_VALUES_BYTES:
             return f"the steps of a job have at most {_MAX_VALUES_BYTES:,} bytes"
         if self.lifetime.size + _size_in_record(sizes, steps) > _MAX_RECORD_BYTES:
-            subject = "the cursors, waits, children and step names of a job"
-            return f"{subject} have at most {_MAX_RECORD_BYTES:,} bytes"
+            return _record_limit_text(has_version=self.queue.version > 0)
         return None
 
     @property
@@ -334,9 +334,21 @@ def _held_error(message: str) -> TrilogError:
     )
 
 
+def _record_limit_text(*, has_version: bool) -> str:
+    advice = (
+        "Call job.restart (continue-as-new) more often, or divide the work among child jobs"
+        if has_version
+        else "Divide the work among child jobs, or call job.restart (continue-as-new) in a "
+        "workflow with a version"
+    )
+    subject = "the received signals, children's results, cursors and step names of a job"
+    return f"{subject} have at most {_MAX_RECORD_BYTES:,} bytes together. {advice}"
+
+
 def _size_in_record(sizes: Mapping[str, int], steps: set[str]) -> int:
     """A server moves the values of steps to the disk when it needs their room."""
-    return sum(sizes.values()) - sum(max(0, sizes[step] - _MAX_UNMOVED_BYTES) for step in steps)
+    moved = sum(max(0, sizes[step] - _MAX_UNMOVED_BYTES) for step in steps)
+    return sum(_STEP_BYTES + len(name.encode()) + size for name, size in sizes.items()) - moved
 
 
 def _size_of(value: object) -> int:

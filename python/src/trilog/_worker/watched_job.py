@@ -1,0 +1,50 @@
+"""The job that a worker gives to an async handler, which records the coroutines of its calls.
+
+`AsyncJob` itself keeps its plain `async def` methods, from which tests derive their mocks.
+"""
+
+import functools
+import sys
+from collections.abc import Callable
+from types import MethodType
+from typing import Any
+
+from .._job import AsyncJob
+from .._records import Input
+
+
+class _WatchedMethod(functools.partial[Any]):
+    """It is a `partial`, because `inspect.iscoroutinefunction` looks through only that wrapper."""
+
+    def __get__(self, job: object, owner: type | None = None) -> Any:
+        return self if job is None else MethodType(self, job)
+
+    def __call__(self, job: "WatchedJob[Any]", /, *arguments: Any, **options: Any) -> Any:
+        coroutine = getattr(super(WatchedJob, job), self.func.__name__)(*arguments, **options)
+        name = arguments[0] if arguments else options.get("name")
+        job._unawaited.add(coroutine, name, sys._getframe(1))
+        return coroutine
+
+
+def _watched(method: Callable[..., Any]) -> Any:
+    return functools.update_wrapper(_WatchedMethod(method), method)
+
+
+class WatchedJob(AsyncJob[Input]):
+    step = _watched(AsyncJob.step)
+    save = _watched(AsyncJob.save)
+    sleep = _watched(AsyncJob.sleep)
+    sleep_until = _watched(AsyncJob.sleep_until)
+    wait_for = _watched(AsyncJob.wait_for)
+    children = _watched(AsyncJob.children)
+    restart = _watched(AsyncJob.restart)
+
+    def __repr__(self) -> str:
+        return f"<AsyncJob {self.address}>"
+
+    async def _call(self, handler: Callable[[Any], Any]) -> Any:
+        self._unawaited.begin()
+        try:
+            return await super()._call(handler)
+        finally:
+            self._unawaited.end()

@@ -1,0 +1,168 @@
+"""An async handler that forgets `await` fails or is warned, and one that cancels a call is not."""
+
+import asyncio
+import inspect
+from datetime import datetime, timezone
+from unittest import mock
+
+import pytest
+
+import trilog
+from trilog.testing import run_job
+
+pytestmark = pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")
+
+client = trilog.Client("127.0.0.1:1")
+
+CALLS = {
+    "step": lambda job: job.step("a", lambda _: 1),
+    "save": lambda job: job.save("a", 1),
+    "sleep": lambda job: job.sleep(name="a", duration=1),
+    "sleep_until": lambda job: job.sleep_until("a", datetime.now(timezone.utc)),
+    "wait_for": lambda job: job.wait_for("a"),
+    "children": lambda job: job.children("a", []),
+    "restart": lambda job: job.restart("a"),
+}
+
+
+def run(handler, **options):
+    queue = client.workflow("unawaited", retries=0, **options)
+    queue.handler(handler)
+    return run_job(queue, None)
+
+
+def one(_):
+    return 1
+
+
+async def limited(semaphore, call):
+    async with semaphore:
+        return await call
+
+
+def test_every_coroutine_method_is_tested():
+    methods = inspect.getmembers(trilog.AsyncJob, inspect.iscoroutinefunction)
+    assert {name for name, _ in methods if not name.startswith("_")} == set(CALLS)
+
+
+@pytest.mark.parametrize("method", CALLS)
+def test_no_step_follows_a_discarded_call(method):
+    effects = []
+
+    async def handler(job):
+        if CALLS[method](job):
+            await job.step("act", effects.append)
+
+    ended = run(handler, version=1)
+    assert (ended.state, effects, ended.errors[0].code) == ("dead", [], "invalid_argument")
+    assert f"has called job.{method}" in str(ended.errors[0])
+
+
+async def discards(job):
+    job.step("a", one)
+
+
+async def assigns(job):
+    receipt = job.step("a", one)
+    return bool(receipt)
+
+
+async def assigns_and_goes_on(job):
+    receipt = job.step("a", one)
+    await asyncio.sleep(0)
+    await job.sleep("pause", 1)
+    return bool(receipt)
+
+
+async def assigns_and_restarts(job):
+    if job.data is None:
+        receipt = job.step("a", one)
+        await job.restart(bool(receipt))
+
+
+@pytest.mark.parametrize("handler", [discards, assigns, assigns_and_goes_on, assigns_and_restarts])
+def test_a_forgotten_call_fails_a_workflow_with_a_version(handler):
+    ended = run(handler, version=1)
+    assert (ended.state, ended.restarts) == ("dead", [])
+    assert "has called job.step('a') without awaiting it" in str(ended.errors[0])
+
+
+@pytest.mark.parametrize("handler", [discards, assigns, assigns_and_goes_on])
+@pytest.mark.parametrize("has_steps", [False, True])
+def test_any_other_queue_warns_once(handler, has_steps, caplog):
+    queue = client.queue("unawaited", retries=0, steps=has_steps or handler is assigns_and_goes_on)
+    queue.handler(handler)
+    assert [run_job(queue, None).state for _ in range(2)] == ["done", "done"]
+    assert caplog.text.count("has called job.step('a') without awaiting it") == 1
+
+
+async def closes(job):
+    job.wait_for("a").close()
+    later = job.step("b", one)
+    await job.step("c", one)
+    later.close()
+
+
+async def cancels_a_task(job):
+    asyncio.create_task(job.wait_for("a")).cancel()
+
+
+async def awaits_later(job):
+    later = job.step("a", one)
+    await job.sleep("pause", 1)
+    await later
+
+
+async def gathers(job):
+    semaphore = asyncio.Semaphore()
+    calls = [job.step(name, one) for name in "abc"]
+    await asyncio.gather(*(limited(semaphore, call) for call in calls))
+
+
+async def calls_from_a_thread(job):
+    loop = asyncio.get_running_loop()
+    await asyncio.to_thread(
+        lambda: asyncio.run_coroutine_threadsafe(job.step("a", one), loop).result()
+    )
+
+
+@pytest.mark.parametrize(
+    "handler", [closes, cancels_a_task, awaits_later, gathers, calls_from_a_thread]
+)
+def test_correct_code_is_left_alone(handler, caplog):
+    assert (run(handler, version=1).state, caplog.text) == ("done", "")
+
+
+async def cancels_a_wrapper(job):
+    asyncio.create_task(asyncio.wait_for(job.step("a", one), 5)).cancel()
+
+
+async def cancels_behind_a_semaphore(job):
+    call = job.step("a", one)
+    task = asyncio.create_task(limited(asyncio.Semaphore(0), call))
+    await job.step("b", one)
+    task.cancel()
+    await asyncio.gather(task, return_exceptions=True)
+
+
+async def stops_early(job):
+    for call in [job.step(name, one) for name in "ba"]:
+        if await call:
+            break
+
+
+@pytest.mark.parametrize("handler", [cancels_a_wrapper, cancels_behind_a_semaphore, stops_early])
+def test_a_call_that_was_handed_on_only_warns(handler, caplog):
+    assert run(handler, version=1).state == "done"
+    assert "has called job.step('a') without awaiting it" in caplog.text
+
+
+def test_the_methods_still_look_async_and_can_be_mocked():
+    async def handler(job):
+        await job.sleep("pause", 1)
+        first, *_ = inspect.signature(job.step).parameters
+        return [inspect.iscoroutinefunction(job.step), job.step.__name__, first]
+
+    with mock.patch.object(trilog.AsyncJob, "sleep") as sleep:
+        assert run(handler, version=1).result == [True, "step", "name"]
+    sleep.assert_awaited_with("pause", 1)
