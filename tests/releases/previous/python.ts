@@ -43,8 +43,8 @@ function judge(results: readonly Result[], files: readonly string[], age: Age): 
   const passed = results.length - unexplained.size - skipped;
   const notes = [`${passed} tests passed, ${unexplained.size} failed, ${skipped} skipped`];
   const problems: string[] = [];
-  for (const { file, tests, symptom, reason } of age === "new" ? PYTHON_DIFFERENCES : []) {
-    if (!files.includes(file)) continue;
+  for (const { file, tests, symptom, reason, library = "new" } of PYTHON_DIFFERENCES) {
+    if (library !== age || !files.includes(file)) continue;
     const listed = tests === "all"
       ? results.map(({ test }) => test).filter((test) => test.startsWith(`${file}::`))
       : tests.map((name) => `${file}::${name}`);

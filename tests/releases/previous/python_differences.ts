@@ -1,11 +1,14 @@
 /**
- * This module lists the Python tests of the release that fail with the current library. All pass
- * with the release's own. A test may be listed only if it depends on something that is not public,
- * or on the absence of an addition.
+ * This module lists the Python tests of the release that fail with this build. A test may be listed
+ * only if it depends on something that is not public, or on the absence of an addition.
  */
+
+import type { Age } from "./release.ts";
 
 export interface PythonDifference {
   readonly file: string;
+  /** The library with which the tests fail. The default is the new one. */
+  readonly library?: Age;
   /** The functions with their parameters, as pytest names them. Each must fail. */
   readonly tests: readonly string[] | "all";
   /** The message with which each fails. */
@@ -27,6 +30,16 @@ function casesOf(name: string, ...parameters: readonly string[][]): string[] {
 export const ENDLESS_TEST = "tests/test_outages.py::test_every_call_ends_in_time";
 
 export const PYTHON_DIFFERENCES: readonly PythonDifference[] = [
+  {
+    file: "test_declarations.py",
+    library: "old",
+    tests: casesOf(
+      "test_a_type_is_what_the_server_declares",
+      ["JobDict-Job", "TimelineDict-GetJobTimelineResponse"],
+    ),
+    symptom: /Extra items in the right set:\s+'(awaits|value_id|omitted_bytes)'/,
+    reason: "The test compares the library's types with the responses, which have gained fields.",
+  },
   {
     file: "test_hooks.py",
     tests: ["test_hooks_hear_of_timeouts_and_of_what_the_cluster_refuses"],
