@@ -62,11 +62,6 @@ async def discards(job):
     job.step("a", one)
 
 
-async def assigns(job):
-    receipt = job.step("a", one)
-    return bool(receipt)
-
-
 async def assigns_and_goes_on(job):
     receipt = job.step("a", one)
     await asyncio.sleep(0)
@@ -74,24 +69,22 @@ async def assigns_and_goes_on(job):
     return bool(receipt)
 
 
-async def assigns_and_restarts(job):
+async def discards_and_restarts(job):
     if job.data is None:
-        receipt = job.step("a", one)
-        await job.restart(bool(receipt))
+        await job.restart(bool(job.step("a", one)))
 
 
-@pytest.mark.parametrize("handler", [discards, assigns, assigns_and_goes_on, assigns_and_restarts])
+@pytest.mark.parametrize("handler", [discards, discards_and_restarts])
 def test_a_forgotten_call_fails_a_workflow_with_a_version(handler):
     ended = run(handler, version=1)
     assert (ended.state, ended.restarts) == ("dead", [])
     assert "has called job.step('a') without awaiting it" in str(ended.errors[0])
 
 
-@pytest.mark.parametrize("handler", [discards, assigns, assigns_and_goes_on])
 @pytest.mark.parametrize("has_steps", [False, True])
-def test_any_other_queue_warns_once(handler, has_steps, caplog):
-    queue = client.queue("unawaited", retries=0, steps=has_steps or handler is assigns_and_goes_on)
-    queue.handler(handler)
+def test_any_other_queue_warns_once(has_steps, caplog):
+    queue = client.queue("unawaited", retries=0, steps=has_steps)
+    queue.handler(discards)
     assert [run_job(queue, None).state for _ in range(2)] == ["done", "done"]
     assert caplog.text.count("has called job.step('a') without awaiting it") == 1
 
@@ -151,8 +144,10 @@ async def stops_early(job):
             break
 
 
-@pytest.mark.parametrize("handler", [cancels_a_wrapper, cancels_behind_a_semaphore, stops_early])
-def test_a_call_that_was_handed_on_only_warns(handler, caplog):
+@pytest.mark.parametrize(
+    "handler", [assigns_and_goes_on, cancels_a_wrapper, cancels_behind_a_semaphore, stops_early]
+)
+def test_a_call_that_was_kept_or_handed_on_only_warns(handler, caplog):
     assert run(handler, version=1).state == "done"
     assert "has called job.step('a') without awaiting it" in caplog.text
 

@@ -1,8 +1,8 @@
 """Finds the calls of an async handler whose coroutines never start, because `await` is missing.
 
 A coroutine that has not started may also belong to a task that was cancelled while it waited for
-a semaphore. A call therefore counts as forgotten only if, when its caller next yields or begins
-another call, nothing refers to its coroutine, or only one variable of that caller.
+a semaphore, or be a fallback that was not needed. A call therefore fails the attempt only if
+nothing refers to its coroutine when its caller next yields or begins another call. The others warn.
 """
 
 import asyncio
@@ -10,7 +10,7 @@ import contextlib
 import inspect
 import sys
 from dataclasses import dataclass
-from types import CoroutineType, FrameType
+from types import CoroutineType
 from typing import Any
 
 from .._attempt import Attempt
@@ -23,17 +23,10 @@ from .lazy_steps import LazySteps
 class _Call:
     coroutine: "CoroutineType[Any, Any, Any]"
     name: object
-    caller: FrameType | None
-    is_forgotten: bool = False
 
     @property
     def is_unstarted(self) -> bool:
         return inspect.getcoroutinestate(self.coroutine) == inspect.CORO_CREATED
-
-    @property
-    def is_in_variable(self) -> bool:
-        variables = {} if self.caller is None else self.caller.f_locals
-        return any(value is self.coroutine for value in variables.values())
 
     @property
     def text(self) -> str:
@@ -59,7 +52,7 @@ class UnawaitedCalls:
     def end(self) -> None:
         self._loop, self._new, self._kept = None, [], []
 
-    def add(self, coroutine: object, name: object, caller: FrameType) -> None:
+    def add(self, coroutine: object, name: object) -> None:
         """Ignores a call from another thread, which may be on its way to the loop."""
         loop = self._loop
         if loop is None or asyncio._get_running_loop() is not loop:
@@ -67,7 +60,7 @@ class UnawaitedCalls:
         if isinstance(coroutine, CoroutineType):
             if not self._new:
                 loop.call_soon(self.review)
-            self._new.append(_Call(coroutine, name, caller))
+            self._new.append(_Call(coroutine, name))
 
     def review(self) -> None:
         """Reports the new calls that can never start, so that no step follows them."""
@@ -75,13 +68,10 @@ class UnawaitedCalls:
         if not calls:
             return
         self._kept = [call for call in self._kept if call.is_unstarted]
-        # Reading the variables of a frame adds references, so all counts come first.
-        for call, count in [(call, self._references_to(call)) for call in calls]:
-            call.is_forgotten = count == 0 or (count == 1 and call.is_in_variable)
-            call.caller = None
-            if count == 0:
+        for call in calls:
+            if self._references_to(call) == 0:
                 call.coroutine.close()
-                self._report(call)
+                self._report(call, is_discarded=True)
             else:
                 self._kept.append(call)
 
@@ -89,22 +79,22 @@ class UnawaitedCalls:
         """Is called when the handler returns or restarts, after which it awaits nothing more."""
         self.review()
         for call in self._kept:
-            if call.is_unstarted and (call.is_forgotten or not may_tasks_start):
-                self._report(call)
+            if call.is_unstarted and not may_tasks_start:
+                self._report(call, is_discarded=False)
 
     def _references_to(self, call: _Call) -> int | None:
         if sys.implementation.name != "cpython":
             return None
         return sys.getrefcount(call.coroutine) - sys.getrefcount(self._unreferenced)
 
-    def _report(self, call: _Call) -> None:
+    def _report(self, call: _Call, *, is_discarded: bool) -> None:
         if self._attempt.end_reason is not None:
             return
         problem = (
             f"has called {call.text} without awaiting it, so that call has not run. Put await "
             "before the call, or close its coroutine if you do not need it"
         )
-        steps = self._lazy.get() if self._lazy is not None and call.is_forgotten else None
+        steps = self._lazy.get() if self._lazy is not None and is_discarded else None
         if steps is None or not steps.version.is_strict:
             Advice(self._attempt).once("unawaited", problem)
             return

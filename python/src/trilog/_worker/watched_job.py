@@ -4,7 +4,6 @@
 """
 
 import functools
-import sys
 from collections.abc import Callable
 from types import MethodType
 from typing import Any
@@ -22,7 +21,7 @@ class _WatchedMethod(functools.partial[Any]):
     def __call__(self, job: "WatchedJob[Any]", /, *arguments: Any, **options: Any) -> Any:
         coroutine = getattr(super(WatchedJob, job), self.func.__name__)(*arguments, **options)
         name = arguments[0] if arguments else options.get("name")
-        job._unawaited.add(coroutine, name, sys._getframe(1))
+        job._unawaited.add(coroutine, name)
         return coroutine
 
 
