@@ -5,6 +5,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../lib/client/mod.ts";
+import { checkpointPolicyOf } from "../../lib/coordinator/checkpoint_policy.ts";
 import { topicOptionsMethod } from "../../lib/protocol/mod.ts";
 import { sleep } from "../../lib/base/time/clock.ts";
 import { World } from "../support/backup_world.ts";
@@ -183,3 +184,15 @@ for (const brokers of [1, 3]) {
       serversOf(brokers, 4 * KIB),
     ));
 }
+
+Deno.test("a checkpoint waits until the rate counters that a leader has passed on are outdated", () => {
+  const machine = {
+    results: { withUnfinishedHistories: () => [] },
+    group: () => ({ settings: { perKey: { rate: { periodMs: 60_000 } } } }),
+    passedRates: { timeMs: 1_000, groups: [{ group: "q" }] },
+  };
+  const isComplete = checkpointPolicyOf(machine, () => {}).watchOmitted();
+  assertEquals([isComplete(60_999), isComplete(61_000)], [false, true]);
+  machine.passedRates = null;
+  assert(isComplete(2_000), "a round outdates the counters");
+});
