@@ -224,7 +224,8 @@ function isCausedByRow(thrown: unknown): boolean {
 
 function jobOf(row: OutboxRow, uniqueForMs: number): JobToAdd<unknown> {
   if (row.dataBytes > limits.largeMessageBytes) {
-    const reason = `it has ${row.dataBytes} bytes, which is more than any topic accepts`;
+    const reason = `it has ${row.dataBytes} bytes, which is more than any topic accepts. ` +
+      "Give the job a reference to the data instead";
     throw new TrilogError("message_too_large", `Cannot use column data: ${reason}`);
   }
   if (row.data !== null) parsedColumn("data", row.data);

@@ -117,7 +117,10 @@ export class HeldLock implements Lock {
     } catch (thrown) {
       const error = this.renewalError = toTrilogError(thrown);
       if (error.code === "revision_differs") {
-        this.lose("its key has expired, or was deleted or replaced", error);
+        this.lose(
+          "its key has expired, or was deleted or replaced. Stop the protected work",
+          error,
+        );
       }
       if (!this.signal.aborted) this.renewAfter(LOCK_RETRY_DELAY_MS);
     }

@@ -152,7 +152,8 @@ export class StoreCalls {
 
 const FORGOTTEN = new TrilogError(
   "session_expired",
-  "Cannot repeat a write: the store no longer remembers the request",
+  "Cannot repeat a write: the store no longer remembers the request. Read the key to see " +
+    "whether the write took effect",
 );
 /** The cause of an unknown outcome if only an earlier call with the same id can have had an effect. */
 export const FORGOTTEN_BEFORE_CALL: TrilogError = new TrilogError(

@@ -93,7 +93,8 @@ export interface WriteConditions {
 
 export function conditionsOf({ ifRevision, ifRevisionIn, fence }: KvWriteOptions): WriteConditions {
   if (fence !== undefined && (typeof fence !== "object" || fence === null)) {
-    throw new TrilogError("invalid_argument", "Cannot use option fence: it is not a lock");
+    const reason = "it is not a lock. Pass the lock object that you hold, not its name or token";
+    throw new TrilogError("invalid_argument", `Cannot use option fence: ${reason}`);
   }
   warnAboutUnknownFields("option fence", fence, { key: true, token: true });
   return {

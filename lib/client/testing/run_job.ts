@@ -78,7 +78,7 @@ export async function runJob<Input, Output, Data, Result>(
   const job = new LocalJob(surroundings, { name, topic, declared, handler } as LocalQueue, message);
   if (version !== undefined) {
     if (integerOption("version", version, 0) > (declared.version ?? 0)) {
-      throw invalid("its version is higher than that of its workflow");
+      throw invalid("the option version is higher than the version of its workflow");
     }
     job.lifetime.version = version;
   }

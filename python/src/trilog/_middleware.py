@@ -49,5 +49,7 @@ async def enter_async_middleware(
 def _unusable(function: Middleware, returned: object) -> TrilogError:
     action = f"use middleware {getattr(function, '__name__', function)}"
     if isinstance(returned, AbstractAsyncContextManager):
-        return invalid(action, "it is asynchronous, and the handler is not")
+        return invalid(
+            action, "it is asynchronous, and the handler is not. Declare the handler with async def"
+        )
     return invalid(action, "it returns no context manager. Use contextlib.contextmanager")

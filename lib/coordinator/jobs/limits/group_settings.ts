@@ -97,7 +97,7 @@ function withStepSettings(
   }
   if (limits.keepResultsMs === 0) {
     throw refusal(
-      sentence`a ${THIS_GROUP} with steps must keep results, because they hold the ids of its jobs`,
+      sentence`a ${THIS_GROUP} with steps must keep results, because they hold the ids of its jobs. Keep them for longer than 0, or omit that setting`,
     );
   }
   const keepResultsMs = settings.keepResultsMs || STEP_RESULTS_MS;

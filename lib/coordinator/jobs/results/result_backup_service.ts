@@ -63,13 +63,15 @@ export function restorableResults(
   const sharePartitionOf = ({ topic, partition }: { topic: string; partition: number }) => {
     const number = numbers.get(`${topic}/${partition}`);
     if (number === undefined) {
-      throw refusal(sentence`the ${THIS_GROUP} does not consume ${topic}/${partition}`);
+      throw refusal(
+        sentence`the backup has results of ${topic}/${partition}, which the restored ${THIS_GROUP} lacks. Delete the restore with --abandon and repeat it, or use another backup`,
+      );
     }
     return number;
   };
   for (const { count, id, value } of page.results) {
     if (count === 0 || (count > 1 && (id ?? value) !== null)) {
-      throw refusal("a range of jobs is invalid");
+      throw refusal("a range of jobs in the backup is invalid. Restore another backup");
     }
     const problem = value === null ? null : problemOfJson(value, MAX_RESULT_BYTES);
     if (problem !== null) throw refusal(`a value is invalid, because ${problem}`);

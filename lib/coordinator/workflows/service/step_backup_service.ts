@@ -154,7 +154,7 @@ function problemOfGroup(machine: GroupMachine, { group, topic, records }: StepsP
     .find((partition) => ownerOf(machine, { group, topic, partition }) === undefined);
   return partition === undefined
     ? null
-    : sentence`the ${THIS_GROUP} does not consume ${topic}/${partition}`;
+    : sentence`the backup has steps of ${topic}/${partition}, which the restored ${THIS_GROUP} lacks. Delete the restore with --abandon and repeat it, or use another backup`;
 }
 
 /** Returns null unless the topic belongs to an unfinished restore. */

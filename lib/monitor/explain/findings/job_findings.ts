@@ -279,7 +279,8 @@ function lostJobs(
   return {
     ...codeAndLevel("jobs_lost"),
     text: `${loss}: the messages were deleted before the jobs finished`,
-    advice: "Raise or remove the topic's retention limits, which this command shows",
+    advice: "Add the lost jobs again. Raise or remove the topic's retention limits, which this " +
+      "command shows",
     command: command(`topic describe ${argumentWord(topic)}`),
   };
 }

@@ -60,7 +60,10 @@ def _write(method: str, key: bytes, content: Fields, options: KvWriteOptions) ->
     fence: Any = options.get("fence")
     if fence is not None:
         if not isinstance(getattr(fence, "key", None), str) or not hasattr(fence, "token"):
-            raise invalid("use option fence", "it is not a lock")
+            raise invalid(
+                "use option fence",
+                "it is not a lock. Pass the lock object that you hold, not its name or token",
+            )
         token = whole_option("fence.token", fence.token, 1)
         fields |= {"fence_key": fence.key, "fence_revision": token}
     is_retry = given_id is not None

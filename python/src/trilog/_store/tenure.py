@@ -44,7 +44,9 @@ class Tenure:
         if self._ends:
             return True
         if os.getpid() != self._process:
-            self._lose("it belongs to the process from which this one was forked")
+            self._lose(
+                "it belongs to the process from which this one was forked. Take it again here"
+            )
         elif self._is_client_closed():
             self._lose("this client was closed")
         elif self._remaining_seconds <= 0:
@@ -113,7 +115,9 @@ class Tenure:
         except TrilogError as error:
             self._renewal_failure = f": {error}"
             if error.code == "revision_differs":
-                self._lose("its key has expired, or was deleted or replaced")
+                self._lose(
+                    "its key has expired, or was deleted or replaced. Stop the protected work"
+                )
             return False
         finally:
             self._is_renewing = False

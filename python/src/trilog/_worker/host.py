@@ -37,7 +37,7 @@ class Host:
 
     def __init__(self, queues: Sequence[Definition], options: WorkerOptions) -> None:
         if not queues:
-            raise invalid("start a worker", "it has no queue")
+            raise invalid("start a worker", "it has no queue. Pass a queue that has a handler")
         enable_worker_log()
         for queue in queues:
             if queue.handler is None:

@@ -36,8 +36,8 @@ class OutboxBacklog:
         if rows and rows[0].age_seconds >= _OVERDUE_SECONDS:
             log.error(
                 "Cannot run the tasks of queue %s: the oldest has waited in the outbox table for "
-                "%d seconds, and only a worker moves it to the cluster. Start manage.py "
-                "trilog_worker, or read its log",
+                "%d seconds, and tasks leave that table only while a worker runs. Start manage.py "
+                "trilog_worker, or read its log if it is running already",
                 queue,
                 rows[0].age_seconds,
             )

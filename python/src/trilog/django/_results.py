@@ -106,7 +106,7 @@ def _read(id: ResultId, queue: Queue[Any, Any]) -> tuple[JobStatus[Any], Mapping
 
 def _result(alias: str, id: ResultId, call: Call | None, status: str, **known: Any) -> Any:
     if (call := call or id.call_without_arguments()) is None:
-        raise missing(id, "this process has not imported its task")
+        raise missing(id, "this process has not imported its task. Import the task's module first")
     try:
         task = call.task_in(alias, id.queue)
     except TrilogError as error:

@@ -66,7 +66,7 @@ class Relay:
         if not given or not all(isinstance(queue, AddableQueue | BaseEvent) for queue in given):
             raise invalid("start a relay", "pass a list of queues or events of a client")
         if (interval := seconds_of("poll", poll)) == 0:
-            raise invalid("use option poll", "it is 0")
+            raise invalid("use option poll", "it is 0, and must be longer")
         if (unique_for := seconds_of("unique_for", unique_for)) < MIN_UNIQUE_FOR_SECONDS:
             reason = f"it is less than {MIN_UNIQUE_FOR_SECONDS} seconds"
             raise invalid("use option unique_for", reason)
@@ -92,7 +92,7 @@ class Relay:
         It waits up to a second for the first connection, and raises if that is of the wrong kind.
         """
         if self._thread is not None:
-            raise invalid("start the relay", "it is running already")
+            raise invalid("start the relay", "it is running already. Start each relay only once")
         self._is_stopping = False
         with self._deferring_stop():
             with self._lock:

@@ -46,7 +46,10 @@ def options_of(message: Fields) -> str:
 def message_of_row(row: Row, unique_for_seconds: float) -> Fields:
     """Raises `invalid_argument` for some invalid rows. The server refuses the others."""
     if row.data_bytes > MAX_DATA_BYTES:
-        reason = f"it has {row.data_bytes} bytes, which is more than any topic accepts"
+        reason = (
+            f"it has {row.data_bytes} bytes, which is more than any topic accepts. "
+            "Give the job a reference to the data instead"
+        )
         raise invalid("use column data", reason)
     _parsed("data", row.data)
     options = _parsed("options", row.options)
