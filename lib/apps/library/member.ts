@@ -3,10 +3,8 @@
 import { deferred } from "../../base/async/deferred.ts";
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { every } from "../../base/async/periodic.ts";
-import { sentenceOf, toTrilogError, TrilogError, withMessage } from "../../base/errors.ts";
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { type Clock, sleep, type Timer } from "../../base/time/clock.ts";
-import { sentence } from "../../base/text/sentence.ts";
-import { PROGRAM_WORDING } from "./wording.ts";
 import { Host } from "../../consensus/multiraft/host.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
 import { Node, type NodeOptions } from "../../consensus/node/node.ts";
@@ -15,8 +13,10 @@ import { readReplayMark, writeReplayMark } from "../../consensus/storage/directo
 import { MachineAdapter } from "./adapter.ts";
 import { APP_GROUP, describeEntry } from "./commands.ts";
 import { Confirmation } from "./confirmation.ts";
+import { explainedFailure } from "./failures.ts";
 import { diskReportOf } from "./full_disks.ts";
 import type { Machine } from "./machine.ts";
+import { examinerOf, serveConfirmations } from "./new_members.ts";
 import { ReachabilityLog } from "./reachability.ts";
 import { SnapshotScheduler } from "./snapshot_scheduler.ts";
 import { serveTransfers } from "./transfer.ts";
@@ -80,6 +80,7 @@ export class Member<M extends Machine> {
         // With these, a leader whose disk is full hands over to a member that has room.
         diskReport: () => diskReportOf(this.node),
         fitness: { nameOf: (id) => this.node.replica?.raft.membership.nodes[id]?.name ?? id },
+        examiner: examinerOf(this),
         onFatal: (error) => this.fail(error),
       });
     } catch (thrown) {
@@ -156,6 +157,7 @@ export class Member<M extends Machine> {
     adapter.expect(readReplayMark(disk, replicaId));
     this.confirmation = new Confirmation(adapter, (mark) => writeReplayMark(disk, replicaId, mark));
     serveKnownVersion(process.rpc, adapter.knownVersion);
+    serveConfirmations(this, this.confirmation);
     serveRaftView(process, (_, kind, data) => describeEntry(kind, data), () => true);
     serveTransfers(this.node);
     const reachability = new ReachabilityLog(this.node, this.options.node.logger);
@@ -226,7 +228,11 @@ export class Member<M extends Machine> {
   }
 
   private fail(thrown: unknown): void {
-    const failure = this.failure ??= explainedFailure(toTrilogError(thrown));
+    // A failure during the constructor comes before `node` is set.
+    const raft = (this.node as Node | undefined)?.replica?.raft;
+    const isNew = raft !== undefined &&
+      !raft.membership.voters.includes(this.node.process.directory.replicaId);
+    const failure = this.failure ??= explainedFailure(toTrilogError(thrown), isNew);
     this.refusal = new TrilogError(
       "shutting_down",
       `Cannot use the node: it has failed. ${failure.message}`,
@@ -288,12 +294,4 @@ export class Member<M extends Machine> {
     const { failures } = replica.checkpoints;
     if (failures.count > count && failures.last?.code === "machine_failed") throw failures.last;
   }
-}
-
-/** Returns the error that ends a node, as its program reads it. */
-function explainedFailure(error: TrilogError): TrilogError {
-  const message = sentenceOf(error).in(PROGRAM_WORDING);
-  const causes = "But first check the usual causes: an apply that is not deterministic, " +
-    "and a release that has changed its rules without raising the machine's version";
-  return withMessage(error, error.code === "diverged" ? sentence`${message}. ${causes}` : message);
 }

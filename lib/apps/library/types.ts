@@ -155,7 +155,11 @@ export interface RaftNode<M extends Machine> {
    * otherwise logs a warning. Older releases, of the machine or of trilog, may not start afterwards.
    */
   upgrade(options?: CallOptions): Promise<number>;
-  /** Admits a node, and resolves with its progress. It is `invited` if it has not started yet. */
+  /**
+   * Admits a node, and waits until it is a `voter`. At the timeout, it resolves with `invited` if the
+   * node has not joined, or with `learner`. The node's own log then has the reason. It rejects with
+   * `unsupported_version` if the node's machine does not know the cluster's version.
+   */
   addMember(
     name: string,
     address: string,

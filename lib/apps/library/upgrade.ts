@@ -16,6 +16,17 @@ export function serveKnownVersion(rpc: Node["process"]["rpc"], knownVersion: num
   rpc.handle(VERSION_METHOD, () => knownVersion, "peers");
 }
 
+/** Asks the node at `address` for the highest version that its machine knows. */
+export async function knownVersionAt(
+  { process }: Node,
+  address: string,
+  deadlineMs: number,
+): Promise<number> {
+  // A member that has just been deployed must not be judged by the dial that failed before.
+  const options = { deadlineMs, skipsBackoff: true };
+  return whole.decode(await process.caller.call(address, VERSION_METHOD, null, options), "version");
+}
+
 /**
  * Also raises trilog's own feature level, if all members support a higher one. Otherwise it only warns,
  * because released programs raise their machine's version while trilog's releases are mixed.
@@ -34,16 +45,8 @@ export async function upgradeCluster(
   const members = await Promise.all(
     Object.entries(replica.raft.membership.nodes).map(async ([id, { name }]) => {
       if (id === node.process.directory.replicaId) return { name, known: version };
-      // A member that has just been deployed must not be judged by the dial that failed before.
-      const options = { deadlineMs: remainingMs(), skipsBackoff: true };
       try {
-        const response = await node.process.caller.call(
-          replica.addressOf(id)!,
-          VERSION_METHOD,
-          null,
-          options,
-        );
-        return { name, known: whole.decode(response, "version") };
+        return { name, known: await knownVersionAt(node, replica.addressOf(id)!, remainingMs()) };
       } catch (cause) {
         const message = `Cannot upgrade: ${name} does not answer. Start it, or remove it`;
         throw new TrilogError("unavailable", message, { cause });

@@ -12,6 +12,7 @@ import { RunningTime } from "../../base/time/running_time.ts";
 import type { Replica } from "../multiraft/replica.ts";
 import type { Call } from "../net/rpc.ts";
 import { encodeMembership } from "../raft/membership.ts";
+import { CandidateChecks, type Examiner } from "./candidate_checks.ts";
 import { findLeader, forwardToLeader, type NodeContext } from "./context.ts";
 import type { Invitations } from "./invitations.ts";
 import * as plan from "./member_plan.ts";
@@ -39,6 +40,8 @@ export interface MemberServiceOptions extends NodeContext {
   readonly invitations: () => Invitations;
   /** Transfers leadership to another member. */
   readonly transferLeadership: () => void;
+  /** Without it, a learner is promoted as soon as it has stored the log. */
+  readonly examiner?: Examiner | undefined;
 }
 
 /** The interval at which the progress of a change is checked. */
@@ -53,9 +56,21 @@ export class MemberService {
   private readonly livenessChecksMs = new Map<string, number>();
   private changing = false;
   private readonly runningTime: RunningTime;
+  private readonly checks: CandidateChecks | undefined;
 
   constructor(private readonly options: MemberServiceOptions) {
     this.runningTime = new RunningTime(options.clock);
+    this.checks = options.examiner && new CandidateChecks(options, options.examiner);
+  }
+
+  /** Serves another node's request like {@link join}, but first examines a node that is new. */
+  serveJoin(request: JoinRequest): Packable | Promise<Packable> {
+    const replica = this.options.replica();
+    if (this.checks === undefined || !replica?.isLeader) return this.join(request);
+    const isNew = replica.raft.membership.nodes[request.replicaId] === undefined;
+    const isAdmitted = isNew && plan.planJoin(request, this.view(replica)).kind === "change";
+    if (!isAdmitted) return this.join(request);
+    return this.checks.requireAdmissible(request).then(() => this.join(request));
   }
 
   /**
@@ -77,7 +92,7 @@ export class MemberService {
       new TrilogError("unavailable", `Cannot admit ${request.name} yet: ${state}`);
     if (replica.quiescent) {
       wake(replica);
-      throw retryLaterError("the group was quiescent");
+      throw retryLaterError("the cluster was idle and is waking up. The request will be repeated");
     }
     const step = plan.planJoin(request, this.view(replica));
     if (step.kind === "refuse") throw step.error;
@@ -101,15 +116,24 @@ export class MemberService {
     const replica = this.options.replica();
     if (replica === null || !replica.isLeader) {
       this.joinRequests.clear();
+      this.checks?.clear();
       return this.livenessChecksMs.clear();
     }
     for (const [name, request] of this.joinRequests) {
       if (this.changing) return;
       const step = plan.planJoin(request, this.view(replica));
-      if (step.kind === "change") this.begin(step, replica);
-      else if (step.kind !== "wait") this.joinRequests.delete(name);
+      if (step.kind === "change") {
+        if (this.mayBegin(step, request, replica)) this.begin(step, replica);
+      } else if (step.kind !== "wait") this.joinRequests.delete(name);
     }
     if (this.options.rules.growth !== undefined) this.chooseVoters(replica);
+  }
+
+  /** A promotion waits until the learner has passed its examination. */
+  private mayBegin({ target }: plan.Change, request: JoinRequest, { raft }: Replica): boolean {
+    const id = request.replicaId;
+    const isPromotion = target.voters.includes(id) && !raft.membership.voters.includes(id);
+    return !isPromotion || (this.checks?.mayPromote(request) ?? true);
   }
 
   private chooseVoters(replica: Replica): void {
@@ -135,8 +159,9 @@ export class MemberService {
 
   /**
    * Adds, replaces or removes a member, and resolves with the state reached. It is safe to retry.
-   * Throws `invalid_membership` if the change is refused. Throws `unavailable` if no leader
-   * completed the change in time, or `outcome_unknown` if a removal may have begun.
+   * Throws `invalid_membership` if the change is refused, or the examiner's refusal of a new member.
+   * Throws `unavailable` if no leader completed the change in time, or `outcome_unknown` if a removal
+   * may have begun.
    *
    * The work stops when `signal` is aborted. The caller may have retried on another node and
    * received a refusal, and the change must not take effect after that. After a stall the signal
@@ -149,7 +174,8 @@ export class MemberService {
     received?: ReceivedRequest,
   ): Promise<MemberState> {
     const { clock } = this.options;
-    const endMs = clock.monotonicMs() + timeoutMs;
+    const startMs = clock.monotonicMs();
+    const endMs = startMs + timeoutMs;
     const isRemoval = change.action === "remove";
     const wasMember = this.hasMember(change.name);
     let mayHaveBegun = false;
@@ -174,6 +200,8 @@ export class MemberService {
           ? await this.forward(change, leader, remainingMs, signal, received?.ageMs ?? 0)
           : await this.advance(change, leader, () => mayHaveBegun = true);
         if (state === "voter" || state === "removed") return state;
+        const refusal = isRemoval ? null : this.checks?.refusalSince(change.name, startMs);
+        if (refusal) throw refusal;
         if (remainingMs <= CHECK_INTERVAL_MS && state !== null) return state;
       } catch (thrown) {
         lastError = toTrilogError(thrown);

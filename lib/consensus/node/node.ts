@@ -19,6 +19,7 @@ import { corrupt, unlessCorrupt } from "../storage/recovery/corrupt_file.ts";
 import { openSegmentLog } from "../storage/segment_log.ts";
 import type { LogStore, OpenOptions } from "../storage/store.ts";
 import { Bootstrap, HELLO_METHOD, PREPARE_METHOD } from "./bootstrap.ts";
+import type { Examiner } from "./candidate_checks.ts";
 import { CatchUp, type CaughtUp } from "./catch_up.ts";
 import type { NodeContext } from "./context.ts";
 import { GroupService, PROPOSE_METHOD, type ReadMode } from "./group_service.ts";
@@ -138,6 +139,8 @@ export interface NodeOptions
   readonly takeoverMs?: number | undefined;
   /** If it is set, an empty node fails with this error instead of taking over a member's name. */
   readonly takeoverError?: Error | undefined;
+  /** Examines a new member before it is admitted, and before it becomes a voter. */
+  readonly examiner?: Examiner;
   /** See `LevelServiceOptions.afterMs`. */
   readonly levelAfterMs?: number;
   /** Called when this node has caught up with the entries that it missed. */
@@ -230,6 +233,7 @@ export class Node {
       rules: { electionTimeoutMs, takeoverMs: options.takeoverMs ?? limits.takeoverMs, growth },
       invitations: () => this.replicated.invitations,
       transferLeadership: () => this.process.startLeadershipTransfers(),
+      examiner: options.examiner,
     });
     const afterMs = options.levelAfterMs;
     this.levels = new LevelService({ ...context, process: this.process, afterMs });
@@ -407,7 +411,7 @@ export class Node {
     rpc.handle(PREPARE_METHOD, (params) => this.bootstrap.prepare(params), "peers");
     rpc.handle(
       JOIN_METHOD,
-      (params) => this.membership.join(joinCodec.decode(params, "join request")),
+      (params) => this.membership.serveJoin(joinCodec.decode(params, "join request")),
       "peers",
     );
     rpc.handle(

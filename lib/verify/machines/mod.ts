@@ -6,6 +6,7 @@ import { runCluster } from "./cluster_run.ts";
 import type { SimulateOptions, SimulationReport } from "./options.ts";
 import { compareTwins } from "./twins.ts";
 
+export type { Prng } from "../../base/prng.ts";
 export { SimulationError, type SimulationFailure } from "./failure.ts";
 export type { SimulateOptions, SimulationReport };
 

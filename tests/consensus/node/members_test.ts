@@ -22,7 +22,8 @@ import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 
 const TAKEOVER_MS = 10_000;
-const QUIESCENT = "Cannot admit n4 yet: the group was quiescent";
+const QUIESCENT =
+  "Cannot admit n4 yet: the cluster was idle and is waking up. The request will be repeated";
 
 /**
  * A cluster of the members n1 to n3. Other nodes send join requests as `lib/consensus/node/node.ts`

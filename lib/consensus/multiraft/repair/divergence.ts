@@ -434,9 +434,10 @@ export class DivergenceDetector<HostedReplica extends ComparedReplica> {
       `Cannot continue serving ${group}: the local state after entry ${index} differs from ` +
       "that of";
     if (verdict.kind === "wrong") {
+      const clause = verdict.agreeing.length > 1 ? ", which agree" : "";
       throw new TrilogError(
         "diverged",
-        `${messagePrefix} ${this.namesOf(verdict.agreeing)}, which agree`,
+        `${messagePrefix} ${this.namesOf(verdict.agreeing)}${clause}`,
       );
     }
     if (verdict.kind === "split" && raft.role === "leader") {
