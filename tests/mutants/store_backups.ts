@@ -24,8 +24,7 @@ export const storeBackupMutants: readonly Mutant[] = [
     find: "[keyValueStore!.recoveryEntry(clock.wallMs())]",
     put: "[]",
     breaks: "The tokens of the lost history are granted again after an unclean recovery.",
-    ...simulated,
-    filter: "recovery",
+    killers: ["tests/server/store_recovery_test.ts"],
   },
   {
     name: "restored-lock-keeps-its-token",

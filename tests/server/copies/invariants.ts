@@ -65,6 +65,8 @@ export async function addressesDoNotRepeat(seed: number): Promise<void> {
       rangeOfAddress.set(key, server.offsetRange);
     }
     assert(machine.metadata.state.version > version, "a running client accepts the metadata");
+    // The next start on the copy will not have made these changes.
+    for (const name of "abcdefgh") await cluster.settle(client.createTopic(`${name}-${round}`));
     version = machine.metadata.state.version;
     const { raft } = machine.broker!.servedReplica("early", 0)!.replica;
     if (round === 0) term = raft.term;
