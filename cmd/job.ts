@@ -176,10 +176,10 @@ const cancel = defineCommand({
     "jobs cannot be cancelled in a queue that has the setting --ordered. After you\n" +
     "cancel a job with --id, a new job can be enqueued with the same id. Any other\n" +
     "cancellation keeps the id in use, unless you add --free-id.\n" +
-    "A running job of a workflow with a version is only marked as cancelling, even in\n" +
-    "an ordered queue. It ends once its running steps are stored, so that its messages\n" +
-    "at the end cannot overtake them, and a new job with its id waits for that too.\n" +
-    "--force aborts the steps instead.\n" +
+    "If a running job of a workflow with a version has begun a step, it is only marked\n" +
+    "as cancelling, even in an ordered queue. It ends once its running steps are stored,\n" +
+    "so that its clean-up messages cannot overtake them, and a new job with its id waits\n" +
+    "for that too. --force aborts the steps instead.\n" +
     "If the command is interrupted, run it again.",
   examples: [
     "trilog job cancel senders --id welcome-42",

@@ -26,7 +26,10 @@ export interface EnqueueOptions {
    * are delivered in the ratio 16:4:1. Defaults to `normal`.
    */
   readonly priority?: "high" | "normal" | "low" | undefined;
-  /** How long the id is remembered after the job is due. Defaults to one hour. */
+  /**
+   * How long the id is remembered after the job is due, or in a workflow after it has finished.
+   * Defaults to one hour.
+   */
   readonly uniqueForMs?: number | undefined;
 }
 

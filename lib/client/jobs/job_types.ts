@@ -191,7 +191,8 @@ export interface JobCancelOptions extends Omit<JobRetryOptions, "skipReported"> 
   readonly freeFinishedId?: boolean | undefined;
   /**
    * Whether a running job of a workflow with a version is cancelled at once. By default its running
-   * steps are stored first, so that its messages at the end cannot overtake them.
+   * steps are stored first, so that its clean-up messages cannot overtake them. A job that has not
+   * begun any step is always cancelled at once.
    */
   readonly force?: boolean | undefined;
 }

@@ -145,7 +145,8 @@ class SendAtEndOptions(TypedDict, total=False):
 class AddOptions(SendOptions, total=False):
     """The options of a job. A second job with the same `id` is not stored."""
 
-    #: How long the id is remembered after the job is due. The default is one hour.
+    #: How long the id is remembered after the job is due, or in a workflow after it has finished.
+    #: The default is one hour.
     unique_for: Duration | None
 
 
