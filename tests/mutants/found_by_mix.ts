@@ -302,14 +302,17 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     find: "options.isMajority(this.laggingServers)",
     put: "false",
     breaks: "If most servers restart just after a sleep, what was written in between expires.",
+    killers: ["tests/consensus/multiraft/time_steps_test.ts"],
+    filter: "a brief lag ends in a step only if",
   },
   {
     name: "expiry-reaches-backdated-results",
     file: "lib/coordinator/jobs/results/result_tracker.ts",
     find: "const keepMs = machine.keepResultsMs(name);",
     put: "const keepMs = this.keepMsOf(name);",
-    breaks: "After a time step, the results of the first five seconds after the jump are deleted.",
-    filter: "brief-lag-ages-results",
+    breaks: "After a time step, the first five seconds of backdated results are deleted.",
+    killers: ["tests/coordinator/jobs/results/hazards_test.ts"],
+    filter: "spares the earliest backdated ones",
   },
   {
     name: "unconfirmed-retention-time-deletes",
@@ -392,6 +395,8 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     find: "workers.restartTimeout(job, nowMs);",
     put: "void job;",
     breaks: "After a lost response, a job starts again while its handler is within its timeout.",
+    killers: ["tests/coordinator/jobs/limits_test.ts"],
+    filter: "counts from the last response",
   },
   {
     name: "repeated-request-holds-job-for-ever",

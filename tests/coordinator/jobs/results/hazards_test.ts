@@ -1,6 +1,7 @@
 /** These tests check results under wrong clocks, on full disks, and in a queue of SQS. */
 
 import { assert, assertEquals } from "@std/assert";
+import { MAX_STEP_MS } from "../../../../lib/consensus/multiraft/time/log_clock.ts";
 import { VirtualCluster } from "../../../support/virtual_cluster.ts";
 import { TestQueue } from "../../sqs_queues/queue_world.ts";
 import { failure } from "./scenario.ts";
@@ -87,4 +88,25 @@ Deno.test("the messages of an SQS queue have results and timings", async () => {
   const { waitingMs, runningMs } = await world.settle(jobs.statistics());
   assertEquals([state, waitingMs?.samples, runningMs?.p50], ["done", 1, runMs]);
   assert(runMs >= 2_000);
+});
+
+Deno.test("after a time step, the expiry of older results spares the earliest backdated ones", async () => {
+  const { cluster, client, server } = await startServer();
+  const queue = client.queue("q", { keepResultsMs: 2 * HOUR_MS });
+  queue.process(({ data }) => data);
+  const run = (data) => cluster.settle(queue.add(data).then((job) => job.result()));
+  await run("older");
+  await cluster.run(3 * MAX_STEP_MS);
+  await run("backdated");
+  // The backdated interval begins `MAX_STEP_MS` before the jump, so this result is at its start.
+  await cluster.run(MAX_STEP_MS - 2_000);
+  server.jumpClock(9 * HOUR_MS);
+  await cluster.run(2_000);
+  server.skipTime(HOUR_MS);
+  await cluster.run(10_000);
+  const states = await cluster.settle(Promise.all(
+    [0, 1].map(async (offset) => (await queue.job(`q/0/${offset}`).status()).state),
+  ));
+  assertEquals(states, ["forgotten", "done"]);
+  assertEquals((await cluster.settle(queue.statistics())).results, 1);
 });
