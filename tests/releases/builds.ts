@@ -6,7 +6,7 @@
 
 import { createHash } from "node:crypto";
 import { join } from "@std/path";
-import { EIGHTH_LEVEL, HIGHEST_LEVEL } from "../../lib/base/levels.ts";
+import { HIGHEST_LEVEL, NINTH_LEVEL } from "../../lib/base/levels.ts";
 import { temporaryDirectory } from "../support/surroundings.ts";
 import { findProgram, outputOf } from "../../tools/harness/programs.ts";
 import { sharedFolder } from "../../tools/harness/shared_folders.ts";
@@ -46,6 +46,9 @@ export const LEVEL_7_RELEASE = "e14d7d36";
  */
 export const LEVEL_8_RELEASE = "288c9256";
 
+/** Release 0.10.0, whose servers support the feature levels up to 9. */
+export const LEVEL_9_RELEASE = "925e062e";
+
 /** All releases, oldest first. Each has a folder with its name in this directory. */
 export const RELEASES = [
   "2379b67",
@@ -57,13 +60,14 @@ export const RELEASES = [
   LEVEL_6_RELEASE,
   LEVEL_7_RELEASE,
   LEVEL_8_RELEASE,
+  LEVEL_9_RELEASE,
 ] as const;
 
 /**
  * The last release with a lower feature level than this build's. A later one differs little from
  * this build, so an upgrade from it shows less.
  */
-export const PREVIOUS_RELEASE = HIGHEST_LEVEL > EIGHTH_LEVEL ? LEVEL_8_RELEASE : LEVEL_7_RELEASE;
+export const PREVIOUS_RELEASE = HIGHEST_LEVEL > NINTH_LEVEL ? LEVEL_9_RELEASE : LEVEL_8_RELEASE;
 
 /** Returns whether this repository contains a commit. A shallow clone may not. */
 export function hasSources(commit: string): boolean {

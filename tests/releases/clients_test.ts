@@ -12,6 +12,7 @@ import {
   FIFTH_LEVEL,
   FIRST_LEVEL,
   FOURTH_LEVEL,
+  NINTH_LEVEL,
   SECOND_LEVEL,
   SEVENTH_LEVEL,
   SIXTH_LEVEL,
@@ -34,6 +35,7 @@ import {
   LEVEL_6_RELEASE,
   LEVEL_7_RELEASE,
   LEVEL_8_RELEASE,
+  LEVEL_9_RELEASE,
   sourcesOf,
 } from "./builds.ts";
 import { findInCheckout } from "./layouts.ts";
@@ -70,6 +72,7 @@ const LEVELS = [
   [LEVEL_6_RELEASE, SIXTH_LEVEL],
   [LEVEL_7_RELEASE, SEVENTH_LEVEL],
   [LEVEL_8_RELEASE, EIGHTH_LEVEL],
+  [LEVEL_9_RELEASE, NINTH_LEVEL],
 ] as const;
 
 /** The modules that declare methods. Each release has only some of them. */

@@ -19,6 +19,7 @@ import {
   LEVEL_6_RELEASE,
   LEVEL_7_RELEASE,
   LEVEL_8_RELEASE,
+  LEVEL_9_RELEASE,
   RELEASES,
 } from "./builds.ts";
 import { answersOfLevel3, assertJobIdIsKnown, assertLevel3Continues } from "./level_3_data.ts";
@@ -518,4 +519,5 @@ export function declareLaterLevelTests(release: string): void {
   if (releasesFrom(LEVEL_6_RELEASE).includes(release)) declareLevel6Tests(release);
   if (releasesFrom(LEVEL_7_RELEASE).includes(release)) declareLevel7Tests(release);
   if (releasesFrom(LEVEL_8_RELEASE).includes(release)) declareLevel8Tests(release);
+  if (releasesFrom(LEVEL_9_RELEASE).includes(release)) declareLevel9Tests(release);
 }
