@@ -11,14 +11,16 @@ import { AS_USER } from "./operator.ts";
 
 const BYTES_PER_BATCH = 128;
 const REPLICAS = 3;
-/** A backup omits the batches of aborted transactions. */
-const COMMITTED_SHARE = 0.99;
+/** A backup omits about one message in a hundred, which belongs to an aborted transaction. */
+const COMMITTED_SHARE = 0.98;
 
 export const mebibytesOf = (batches: number) => Math.ceil(batches * BYTES_PER_BATCH / MIB);
 
 export class OldData {
   /** Whether the cluster has been restored from a backup. */
   isRestored = false;
+  /** The number of messages at the first count. */
+  private messages: number | undefined;
 
   private constructor(
     private readonly week,
@@ -56,11 +58,18 @@ export class OldData {
     const counts = JSON.parse(await this.week.site.run(words));
     const replicas = machines.map(({ id }, at) => ({ id, count: counts[at] }))
       .filter(({ count }) => count !== null);
-    const text = `The batches in the files of the old partition number ${
-      replicas.map(({ id, count }) => `${formatInteger(count)} on ${id}`).join(", ")
+    const text = `The files of the old partition hold ${
+      replicas.map(({ id, count: { batches, messages } }) =>
+        `${formatInteger(messages)} messages in ${formatInteger(batches)} batches on ${id}`
+      ).join(", ")
     }.`;
-    const least = this.batches * (this.isRestored ? COMMITTED_SHARE : 1);
-    assert(replicas.filter(({ count }) => count >= least).length >= REPLICAS, text);
+    // A backup merges small batches, so only the number of messages outlasts a restore.
+    this.messages ??= replicas[0].count.messages;
+    const isWhole = ({ count }) =>
+      this.isRestored
+        ? count.messages >= this.messages * COMMITTED_SHARE
+        : count.batches >= this.batches;
+    assert(replicas.filter(isWhole).length >= REPLICAS, text);
     return text;
   }
 }
