@@ -179,7 +179,7 @@ const cancel = defineCommand({
     "If a running job of a workflow with a version has begun a step, it is only marked\n" +
     "as cancelling, even in an ordered queue. It ends once its running steps are stored,\n" +
     "so that its clean-up messages cannot overtake them, and a new job with its id waits\n" +
-    "for that too. --force aborts the steps instead.\n" +
+    "for that too. --force aborts the steps instead, but an ordered queue refuses that.\n" +
     "If the command is interrupted, run it again.",
   examples: [
     "trilog job cancel senders --id welcome-42",
