@@ -559,8 +559,10 @@ Deno.test("the rule can fail: no handler of a rejection discards its error", () 
 function tree(): SourceFile[] {
   const files: SourceFile[] = [];
   const add = (path: string) => {
-    if (/\.(png|svg|pyc)$/.test(path)) return;
-    files.push({ path: repositoryPath(path), text: Deno.readTextFileSync(path) });
+    const text = Deno.readTextFileSync(path);
+    // The bytes of a binary file, such as a release's stored data, can spell any short word.
+    const isBinary = text.includes("\0");
+    if (!isBinary && !path.endsWith(".svg")) files.push({ path: repositoryPath(path), text });
   };
   const names = ["lib", "cmd", "tests", "tools", "docs", ".ci", "python/src"];
   for (const folder of names.map((name) => join(ROOT, name))) {
