@@ -192,7 +192,8 @@ export interface JobCancelOptions extends Omit<JobRetryOptions, "skipReported"> 
   /**
    * Whether a running job of a workflow with a version is cancelled at once. By default its running
    * steps are stored first, so that its clean-up messages cannot overtake them. A job that has not
-   * begun any step is always cancelled at once.
+   * begun any step is always cancelled at once. An ordered queue refuses to cancel a running job
+   * with this option.
    */
   readonly force?: boolean | undefined;
 }

@@ -165,7 +165,7 @@ export class QueueSetup {
     if (other === undefined) return;
     const whole = this.source === null ? "queue" : "event";
     const reason = `its work group reads topic ${other}, which is not part of the ${whole}. ` +
-      "Choose another name, or use client.jobs for that group";
+      "Choose another name. To manage the jobs of that existing group, call client.jobs(NAME)";
     throw new TrilogError("invalid_argument", `Cannot ${action} ${this.label}: ${reason}`);
   }
 

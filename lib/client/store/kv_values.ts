@@ -42,7 +42,8 @@ export function prefixBytes(prefix: BytesOrText, noun: string = "prefix"): Uint8
   // Two texts with unpaired surrogates could have the same UTF-8 encoding.
   const isText = typeof prefix === "string" && prefix.isWellFormed();
   if (!isText && !(prefix instanceof Uint8Array)) {
-    throw new TrilogError("invalid_key", `Cannot use ${noun}: it is not valid text or bytes`);
+    const reason = "it must be a Uint8Array, or a string that is valid Unicode";
+    throw new TrilogError("invalid_key", `Cannot use ${noun}: ${reason}`);
   }
   const bytes = typeof prefix === "string" ? utf8(prefix) : new Uint8Array(prefix);
   if (bytes.length <= limits.keyBytes) return bytes;

@@ -127,7 +127,8 @@ def prefix_bytes(prefix: object, noun: str = "prefix") -> bytes:
     except UnicodeError:
         encoded = None
     if not isinstance(encoded, bytes | bytearray | memoryview):
-        raise TrilogError("invalid_key", f"Cannot use {noun}: it is not valid text or bytes")
+        reason = "it must be bytes, or a str that is valid Unicode"
+        raise TrilogError("invalid_key", f"Cannot use {noun}: {reason}")
     if len(result := bytes(encoded)) > _MAX_KEY_BYTES:
         reason = f"a key has at most 4 KiB, not {len(result)} bytes"
         raise TrilogError("key_too_large", f"Cannot use {noun}: {reason}")

@@ -61,4 +61,7 @@ def _check_schedules(queue: Definition) -> Operation[None]:
     except TrilogError as error:
         # The queue is set up, even if this user may not read its schedules.
         if error.code != "not_authorized":
-            log.warning("The tasks of the queue's schedules were not checked. %s", error)
+            log.warning(
+                "The queue is set up, but the tasks that its schedules name were not checked. %s",
+                error,
+            )
