@@ -21,6 +21,7 @@ app.conf.broker_transport_options = {
 }
 app.conf.task_default_queue = "jobs"
 app.conf.task_acks_late = True
+app.conf.worker_prefetch_multiplier = 1
 
 
 def report(line):
