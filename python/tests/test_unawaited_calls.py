@@ -1,4 +1,4 @@
-"""An async handler that forgets `await` fails or is warned, and one that cancels a call is not."""
+"""An async handler that forgets `await` is warned, and no call that it skips fails its job."""
 
 import asyncio
 import inspect
@@ -46,16 +46,15 @@ def test_every_coroutine_method_is_tested():
 
 
 @pytest.mark.parametrize("method", CALLS)
-def test_no_step_follows_a_discarded_call(method):
-    effects = []
-
+def test_a_discarded_call_is_named_in_a_warning(method, caplog):
     async def handler(job):
-        if CALLS[method](job):
-            await job.step("act", effects.append)
+        CALLS[method](job)
+        # The record of calls is pruned several times.
+        for index in range(50):
+            await job.step(str(index), one)
 
-    ended = run(handler, version=1)
-    assert (ended.state, effects, ended.errors[0].code) == ("dead", [], "invalid_argument")
-    assert f"has called job.{method}" in str(ended.errors[0])
+    assert run(handler, version=1).state == "done"
+    assert f"has called job.{method}" in caplog.text
 
 
 async def discards(job):
@@ -74,15 +73,8 @@ async def discards_and_restarts(job):
         await job.restart(bool(job.step("a", one)))
 
 
-@pytest.mark.parametrize("handler", [discards, discards_and_restarts])
-def test_a_forgotten_call_fails_a_workflow_with_a_version(handler):
-    ended = run(handler, version=1)
-    assert (ended.state, ended.restarts) == ("dead", [])
-    assert "has called job.step('a') without awaiting it" in str(ended.errors[0])
-
-
 @pytest.mark.parametrize("has_steps", [False, True])
-def test_any_other_queue_warns_once(has_steps, caplog):
+def test_a_queue_warns_once(has_steps, caplog):
     queue = client.queue("unawaited", retries=0, steps=has_steps)
     queue.handler(discards)
     assert [run_job(queue, None).state for _ in range(2)] == ["done", "done"]
@@ -144,10 +136,46 @@ async def stops_early(job):
             break
 
 
+async def needs_no_fallback(job):
+    fallback = job.step("a", one)
+    return one(None) or await fallback
+
+
+async def skips_in_a_helper(job):
+    async def when(is_enabled, call):
+        return await call if is_enabled else None
+
+    await when(False, job.step("a", one))
+    await job.step("b", one)
+
+
+async def chooses_from_a_table(job):
+    await {"a": job.step("a", one), "b": job.step("b", one)}["b"]
+
+
+async def fails_while_listing_calls(job):
+    try:
+        await asyncio.gather(*[job.step(name, {"a": one}[name]) for name in "ab"])
+    except KeyError:
+        await job.step("reject", one)
+
+
 @pytest.mark.parametrize(
-    "handler", [assigns_and_goes_on, cancels_a_wrapper, cancels_behind_a_semaphore, stops_early]
+    "handler",
+    [
+        discards,
+        discards_and_restarts,
+        assigns_and_goes_on,
+        cancels_a_wrapper,
+        cancels_behind_a_semaphore,
+        stops_early,
+        needs_no_fallback,
+        skips_in_a_helper,
+        chooses_from_a_table,
+        fails_while_listing_calls,
+    ],
 )
-def test_a_call_that_was_kept_or_handed_on_only_warns(handler, caplog):
+def test_a_call_that_never_starts_only_warns(handler, caplog):
     assert run(handler, version=1).state == "done"
     assert "has called job.step('a') without awaiting it" in caplog.text
 

@@ -466,7 +466,7 @@ class AsyncJob(BaseJob[Input]):
     def __init__(self, transport: AsyncTransport, attempt: Attempt, data: Input) -> None:
         super().__init__(attempt, data)
         self._run = transport.run
-        self._unawaited = UnawaitedCalls(attempt, self._lazy_steps)
+        self._unawaited = UnawaitedCalls(attempt)
         if (lazy := self._lazy_steps) is not None:
             self._order = TaskOrder(lazy.next_position, lazy.warn_about_slow_step)
             if lazy.created is not None:
@@ -527,7 +527,6 @@ class AsyncJob(BaseJob[Input]):
         In a workflow, `timeout` fails one try with a `TimeoutError`, and cancels the task in which
         `run` then runs. A late value and its messages are discarded, but a late effect is possible.
         """
-        self._unawaited.review()
         seconds = self._steps.timeout_of(name, timeout)
         if ended := self._steps.claim_step(name, run, retries):
             value = await self._replayed(name, ended)
@@ -605,7 +604,6 @@ class AsyncJob(BaseJob[Input]):
 
     async def save(self, name: str, value: object, *, messages: Iterable[NewMessage] = ()) -> None:
         """See `Job.save`."""
-        self._unawaited.review()
         with self._steps.retrying_errors():
             async with self._accepting_cancellation():
                 messages = list(messages)
@@ -655,12 +653,11 @@ class AsyncJob(BaseJob[Input]):
 
     async def restart(self, state: Input) -> NoReturn:
         """See `Job.restart`."""
-        self._unawaited.review_last(may_tasks_start=True)
+        self._unawaited.warn()
         await self._send_when_idle(RESTART, self._waits.restart(self._waits.claim_restart(state)))
         raise AssertionError("a restart has returned")
 
     async def _wait(self, wait: waits.Wait) -> Any:
-        self._unawaited.review()
         claimed = self._waits.claim(wait)
         if not isinstance(claimed, Ended):
             return await self._send_when_idle(wait.name, self._waits.store(wait, claimed))
@@ -718,7 +715,7 @@ class AsyncJob(BaseJob[Input]):
         lazy = self._lazy_steps
         if lazy is None:
             returned = await handler(self)
-            self._unawaited.review_last(may_tasks_start=True)
+            self._unawaited.warn()
             return self._unless_steps_were_missing(returned)
         if lazy.new_defaults is not None:
             await self._run(lazy.get().store_defaults(lazy.new_defaults))
@@ -729,7 +726,7 @@ class AsyncJob(BaseJob[Input]):
             lazy.note_return()
             # A task that the handler has just created may not have called its step yet.
             await asyncio.sleep(0)
-            self._unawaited.review_last()
+            self._unawaited.warn()
             if lazy.end_if_unused():
                 return result
             await self._await_stored_calls()
