@@ -3,21 +3,19 @@
  * A role of its own would break the exhaustive switches of released programs.
  */
 
+import type { NodeStatus as RaftStatus } from "../../consensus/node/protocol.ts";
 import type { Machine } from "./machine.ts";
 import type { Member } from "./member.ts";
 import { isReachable } from "./reachability.ts";
 import type { NodeStatus } from "./types.ts";
 
 export function statusOf({ node, adapter, isRunning }: Member<Machine>): NodeStatus {
-  const { name, role: raftRole, leader, term, members } = node.status();
-  const role = raftRole === "blank"
-    ? "joining"
-    : raftRole === "pre_candidate"
-    ? "candidate"
-    : raftRole;
+  const status = node.status();
+  const { name, leader, term, members } = status;
+  const role = roleOf(status, isRunning);
   return {
     name,
-    role: !isRunning && (role === "leader" || role === "candidate") ? "follower" : role,
+    role,
     leader: isRunning ? leader : null,
     term,
     isRunning,
@@ -32,4 +30,14 @@ export function statusOf({ node, adapter, isRunning }: Member<Machine>): NodeSta
       isReachable: isRunning && isReachable(node, replicaId),
     })),
   };
+}
+
+function roleOf({ role, replicaId, members }: RaftStatus, isRunning: boolean): NodeStatus["role"] {
+  if (role === "blank") return "joining";
+  if (role === "learner") return role;
+  if (!isRunning) return "follower";
+  if (role === "pre_candidate") return "candidate";
+  // A new member copies the log for a while before it reaches the entry that has added it.
+  const isListed = members.some((member) => member.replicaId === replicaId);
+  return role === "follower" && !isListed ? "learner" : role;
 }

@@ -158,3 +158,24 @@ Deno.test("a cluster without commands takes the version of its first command", a
   assertEquals(members.running.a.node.status().version, 2);
   await failure(deploy("a", Bank), "unsupported_version", "the cluster is at version 2");
 });
+
+for (const seed of [1, 2, 3]) {
+  Deno.test(`a member that has lost its disk is a follower only once it votes (seed ${seed})`, async () => {
+    const { members, call } = await clusterOf(seed, "abc", Bank);
+    await call((node) => node.propose(DEPOSIT));
+    members.kill("c");
+    members.wipe("c");
+    await members.start("c");
+    const { node } = members.running.c;
+    const { replicaId } = members.running.c.member.node.status();
+    const roles = [];
+    for (let ms = 0; ms < 20_000 && roles.at(-1) !== "follower"; ms += 1) {
+      const { role } = node.status();
+      if (role !== roles.at(-1)) roles.push(role);
+      if (role !== "follower") await members.run(1);
+    }
+    assertEquals(roles, ["joining", "learner", "follower"]);
+    const { members: listed } = members.running.a.member.node.status();
+    assertEquals(listed.find((member) => member.replicaId === replicaId)?.role, "voter");
+  });
+}
