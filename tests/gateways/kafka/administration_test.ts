@@ -39,6 +39,11 @@ import {
   nodeNumbersMethod,
   topicOptionsMethod,
 } from "../../../lib/protocol/mod.ts";
+import {
+  changedConfig,
+  defaultConfig,
+  effectiveValue,
+} from "../../../lib/gateways/kafka/settings/configs.ts";
 import { type Cluster, clusterOf } from "../../manager/metadata/fixture.ts";
 import { HOST } from "./peer.ts";
 
@@ -258,6 +263,19 @@ Deno.test("the settings that programs send are stored and reported", async () =>
   assertEquals(valuesOf(await describe())["cleanup.policy"], "compact,delete");
   const { retentionMs } = admin.topic("a")!.settings;
   assertEquals(retentionMs, 604_800_000, "old messages go from now on");
+});
+
+Deno.test("a limit that trilog's command gives a compacted topic is reported and kept", () => {
+  const base = defaultConfig({ defaultRetentionMs: 7, replicationFactor: 3 });
+  const compacted = changedConfig(base, [{ name: "cleanup.policy", value: "compact" }]);
+  assertEquals(effectiveValue(compacted, "cleanup.policy"), "compact");
+  for (const [retentionMs, retentionBytes] of [[5, 0], [7, 0], [0, 5], [5, 5]]) {
+    const limited = { ...compacted, settings: { retentionMs, retentionBytes } };
+    assertEquals(effectiveValue(limited, "cleanup.policy"), "compact,delete");
+    assertEquals(effectiveValue(limited, "retention.ms"), String(retentionMs || -1));
+    const changed = changedConfig(limited, [{ name: "segment.ms", value: "60000" }]);
+    assertEquals(changed.settings, limited.settings);
+  }
 });
 
 Deno.test("retention limits are reported as they were set, whatever their effect in trilog", async () => {

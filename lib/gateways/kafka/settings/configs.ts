@@ -180,11 +180,16 @@ export function differences(current: TopicConfig, requested: TopicConfig): Setti
 export function explicitSettings(config: TopicConfig): Map<string, string> {
   const { settings, options } = config;
   const configured = new Map([...options].filter(([name]) => settingOf(name) !== undefined));
+  // `trilog topic alter` can give a compacted topic a limit, which then deletes messages.
+  if (settings.retentionBytes + settings.retentionMs > 0 && !deletesOldMessages(configured)) {
+    const policies = [...listOf(configured.get("cleanup.policy")!), "delete"];
+    configured.set("cleanup.policy", policies.join());
+  }
   for (const [name, field] of Object.entries(retention)) {
     const limit = settings[field];
     // The number differs if a client changed only the number, or if the cluster's default has
     // changed since the topic was created. The number then takes precedence.
-    if (limit !== limitOf(config, options, name)) configured.set(name, limitToText(limit));
+    if (limit !== limitOf(config, configured, name)) configured.set(name, limitToText(limit));
   }
   return configured;
 }
