@@ -1,6 +1,6 @@
 /** These tests stop workers, consumers and relays from their own callbacks, on virtual time. */
 
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertRejects } from "@std/assert";
 import { PermanentError } from "../../lib/client/mod.ts";
 import { smallScenario } from "../coordinator/jobs/results/scenario.ts";
 
@@ -175,4 +175,23 @@ Deno.test("a consumer's handler that stops it and closes the client still commit
     const successor = client.consumer("billing", ["orders"]);
     assertEquals([(await successor.next()).offset, own.isClosed], [1, true]);
     await successor.stop();
+  }));
+
+Deno.test("a commit in onRevoked does not commit the message that has failed", () =>
+  smallScenario(async ({ client }) => {
+    await client.createTopic("orders");
+    for (const value of "abc") await client.enqueue("orders", value);
+    for (const form of ["each", "loop"]) {
+      const options = { autoCommit: false, onRevoked: () => consumer.commit() };
+      const consumer = client.consumer(form, ["orders"], options);
+      const handle = ({ offset }) => assertEquals(offset, 0);
+      const loop = async () => {
+        for await (const message of consumer) handle(message);
+      };
+      await assertRejects(() => form === "each" ? consumer.each(handle) : loop());
+      await consumer.stop({ failed: true });
+      const successor = client.consumer(form, ["orders"]);
+      assertEquals([form, (await successor.next()).offset], [form, 1]);
+      await successor.stop();
+    }
   }));

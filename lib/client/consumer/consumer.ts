@@ -406,9 +406,9 @@ export class Consumer implements AsyncIterable<Message> {
     this.timer?.cancel();
     this.wakeUp();
     try {
-      if (this.handlerCalls === null) {
-        if (!failed) this.markLastDeliveredDone();
-      } else if (failed) this.lastDelivered = null;
+      // A `commit` in `onRevoked` must not mark the failed message as done either.
+      if (failed) this.lastDelivered = null;
+      else if (this.handlerCalls === null) this.markLastDeliveredDone();
       else await this.handlerCalls.ended(this.access.clock, this.settings.revokeMs);
       await this.listeners.revokeOnStop(
         sortedTopicPartitions(this.ownedPartitions.filter(({ isRevoked }) => !isRevoked)),
