@@ -146,3 +146,8 @@ def test_the_proxy_of_the_environment_is_ignored(post, monkeypatch):
             monkeypatch.delenv(spelling, raising=False)
         assert post(url).status == 200
     assert heads[0].startswith(b"POST /topics ")
+
+
+def test_a_tls_alert_in_place_of_a_response_names_the_setting_for_tls():
+    with pytest.raises(OSError, match="Set TRILOG_TLS_CA"):
+        ResponseReader().feed(bytes([21, 3, 3, 0, 2, 2, 50]))
