@@ -37,7 +37,8 @@ export async function changeTopic(
   await alter();
   const { name } = settings;
   await configure({ name, retentionBytes: null, retentionMs: null }).catch((cause) => {
-    const state = "its partitions and retention are set, but its other settings may not be";
+    const state = "its partitions and retention are set, but its other settings may not be, " +
+      "so repeat the call";
     const reason = sentence`${state}: ${errorReason(toTrilogError(cause))}`;
     const message = sentence`Cannot finish altering ${topicNoun(name)}: ${reason}`;
     throw new TrilogError("outcome_unknown", message, { cause });

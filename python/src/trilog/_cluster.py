@@ -25,8 +25,9 @@ class ClusterRestoredError(TrilogError):
     def __init__(self, lost: str) -> None:
         reason = (
             "this client has switched to a cluster that was restored from a backup, where an "
-            "earlier address may name another job. Look the job up again by its id, repeat any "
-            "other call, and register again"
+            "earlier address may name another job. Look the job up again by its id. For a "
+            "producer or a consumer, call register_producer or register_consumer again, and "
+            "discard its old id. Repeat any other call"
         )
         super().__init__("wrong_cluster", f"Cannot continue with the earlier cluster: {reason}")
         self.lost = lost

@@ -96,7 +96,10 @@ class Renewals:
             name, queue = items[0]["job"], self._leases.queue.name
             if name in self._progress and self._progress[name] is items[0]["progress"]:
                 del self._progress[name]
-            self._leases.warn(f"The progress of a job of queue {queue} is ignored: {error}")
+            self._leases.warn(
+                f"The server has refused a progress value of a job of queue {queue}, and the job "
+                f"continues: {error}"
+            )
             items = [{"job": name}]
         for item in items:
             await self._renew([item], cluster)
