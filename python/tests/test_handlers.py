@@ -139,7 +139,7 @@ def test_progress_that_the_server_refuses_does_not_end_the_worker(client, name, 
     def run(job):
         # This passes by the library's own check of the number.
         job._attempt.reporter.report_progress(job._attempt, 10**400)
-        eventually(lambda: "is ignored" in caplog.text or job.aborted.is_set())
+        eventually(lambda: "refused a progress" in caplog.text or job.aborted.is_set())
         return job.attempt
 
     work(queue)
