@@ -190,7 +190,7 @@ class LockedCommand {
       return STATUSES.lost;
     }
     // The children of an interrupted script must not overlap with the next holder.
-    if (this.termination.signal.aborted) await endGroup(group, lock, ttl, clock);
+    if (this.termination.signal.aborted || group.wasKilled) await endGroup(group, lock, ttl, clock);
     return status;
   }
 

@@ -39,6 +39,8 @@ export interface StartFailure {
 export interface ProcessGroup {
   /** The command's exit status. As in shells, it is 128 plus the number of a fatal signal. */
   readonly exited: Promise<number>;
+  /** Whether a signal has ended the command. */
+  readonly wasKilled: boolean;
   /** Whether the command or any of its children still exists. */
   readonly hasProcesses: boolean;
   /** Sends a signal to the command and its children. */

@@ -82,3 +82,15 @@ onLinux.test("children in other process groups end with the command", async (har
     assertEquals(await holder.status(), status);
   }
 });
+
+onLinux.test("the children of a killed command end before the next holder starts", async (harness) => {
+  const { lock } = await startStore(harness);
+  for (const [signal, status] of [["TERM", 143], ["KILL", 137]] as const) {
+    const holder = harness.start(...lock("a", `sleep 600 & echo $!; kill -${signal} $$`));
+    const child = (await holder.line("stdout", /^\d+$/)).text;
+    const next = harness.start(...lock("a", "echo started"));
+    await next.line("stdout", /^started$/);
+    assert(!isAlive(child));
+    assertEquals([await holder.status(), await next.status()], [status, 0]);
+  }
+});
