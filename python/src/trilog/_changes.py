@@ -239,5 +239,8 @@ def _leaf_change(sent: Any, received: Any) -> _Change:
                 "excluded from serialization"
             ),
         )
-    reason = "would arrive changed. A validator may convert it twice, or it may be excluded"
+    reason = (
+        "would arrive changed. Check whether a validator converts it a second time, and whether "
+        "the field is excluded from serialization"
+    )
     return _Change("", reason)

@@ -231,7 +231,10 @@ class Definition:
     def require_no_other_topic(self, action: str, topics: list[str]) -> None:
         for other in set(topics) - {self.topic}:
             whole = "event" if self.event else "queue"
-            reason = f"its work group reads topic {other}, which is not part of the {whole}"
+            reason = (
+                f"its work group reads topic {other}, which is not part of the {whole}. Choose "
+                "another name. To manage the jobs of that existing group, use `trilog job`"
+            )
             raise invalid(f"{action} {self.label}", reason)
 
     def create_topics(self) -> Operation[None]:
