@@ -384,7 +384,8 @@ class Job(BaseJob[Input]):
 
         Those that have not ended after `timeout` are cancelled. With `repairable`, which needs
         feature level 6, a dead child has not ended, so that retrying it continues this job. In a
-        workflow, that holds by default for every death except that of a `PermanentError`.
+        workflow, that holds by default, unless the child has raised a `PermanentError` or an
+        exception that its queue's `retry_for` excludes.
         """
         is_workflow = self._attempt.queue.is_workflow
         wait = waits.children(name, children, timeout, repairable, is_workflow=is_workflow)
