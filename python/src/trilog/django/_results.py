@@ -79,7 +79,11 @@ def result_of_job(alias: str, id: ResultId, queue: Queue[Any, Any]) -> Any:
     )
     if status.state == "done":
         if call is None:
-            raise missing(id, "its job is done, but its value is not available")
+            reason = (
+                "its job is done, but its worker stored no task result. Check that a worker for "
+                "Django's tasks runs this queue, and that the queue keeps results"
+            )
+            raise missing(id, reason)
         update(result, _return_value=(status.result or {}).get("value"))
     return result
 
