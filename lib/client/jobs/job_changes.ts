@@ -110,7 +110,8 @@ const CONCURRENT_JOBS = 50;
 /** A warning is not worth the wait for a coordinator that is unavailable. */
 const OTHER_GROUP_TIMEOUT_MS = 2_000;
 
-const UNKNOWN_RERUN = "Cannot check whether the cancelled job has a rerun: a request has failed";
+const UNKNOWN_RERUN = "Cannot check whether the cancelled job has a rerun: a request has failed. " +
+  "The job itself is cancelled. To cancel a rerun too, cancel the id again";
 
 /** One call of `retry` or `cancel`. */
 export class JobChange {
@@ -509,7 +510,9 @@ export class JobChange {
     }
     if (!this.isCheckIncomplete) return;
     onWarning?.(
-      "Cannot check whether the other groups have finished the job: a request has failed",
+      "Cannot check whether the other groups have finished the job: a request has failed. The " +
+        "job is cancelled in this group, but another group of its topic may still run it. To " +
+        "check a group, use trilog job show",
     );
   }
 }

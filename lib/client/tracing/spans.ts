@@ -69,7 +69,8 @@ export class Spans {
     const api = this.api = given as Api;
     const parts = [api?.trace?.getTracer, api?.context?.with, api?.propagation?.inject];
     if (!parts.every((part) => typeof part === "function") || !api.ROOT_CONTEXT) {
-      const reason = 'it is not the API. Pass the result of import * from "@opentelemetry/api"';
+      const reason = "it is not the module @opentelemetry/api. Write " +
+        'import * as api from "@opentelemetry/api", and pass openTelemetry: api';
       throw new TrilogError("invalid_argument", `Cannot use option openTelemetry: ${reason}`);
     }
     this.tracer = api.trace.getTracer("trilog");

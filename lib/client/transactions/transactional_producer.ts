@@ -176,7 +176,8 @@ function commitFailure(cause: TrilogError): TrilogError {
     return new TrilogError("outcome_unknown", message, { cause });
   }
   if (cause.code !== "producer_fenced") return cause;
-  const reason = "the transaction took too long, or another program has taken the transactional id";
+  const reason = "the transaction took too long, or another program has taken the transactional " +
+    "id. Nothing was committed. Run it again, and raise timeoutMs if it needs more time";
   return new TrilogError("producer_fenced", `Cannot commit transaction: ${reason}`, { cause });
 }
 

@@ -35,7 +35,8 @@ export function outgoingOf(
 ): Outgoing {
   if (typeof to === "string") return { message: messageOf(host, to, value, options) };
   if (!isRecipient(to)) {
-    const reason = "its destination must be a queue, an event or the name of a topic";
+    const reason = "its destination must be a queue, an event or the name of a topic. Pass the " +
+      "result of client.workflow or client.event as the first argument";
     throw new TrilogError("invalid_argument", `Cannot send a message: ${reason}`);
   }
   const text = jsonOf(value, "the job", undefined, to.declared);

@@ -32,7 +32,10 @@ def encoded(
 ) -> tuple[Fields, int]:
     """Returns a message of the API, and a lower bound for the size that the server counts."""
     if not isinstance(topic, str):
-        reason = "its destination must be a queue, an event or the name of a topic"
+        reason = (
+            "its destination must be a queue, an event or the name of a topic. Pass the result "
+            "of client.workflow or client.event as the first argument"
+        )
         raise invalid("send the message", reason)
     body = value if isinstance(value, str | bytes) else dumps(value, "send the message")
     message = {"topic": topic, **message_of(body, options, SendOptions)}
