@@ -289,7 +289,8 @@ export class Producer {
     if (topicState === undefined) {
       throw new TrilogError(
         "invalid_argument",
-        `Cannot send to ${topic}: the topic is not prepared. Call prepare() first`,
+        `Cannot send to ${topic}: the topic is not prepared. Await producer.prepare(topic) before ` +
+          "you call producer.enqueue, or use producer.send, which prepares the topic itself",
       );
     }
     const { accumulators, count } = topicState;

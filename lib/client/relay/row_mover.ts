@@ -231,7 +231,8 @@ function jobOf(row: OutboxRow, uniqueForMs: number): JobToAdd<unknown> {
   if (row.data !== null) parsedColumn("data", row.data);
   const given = parsedColumn("options", row.options ?? "null") ?? {};
   if (typeof given !== "object" || Array.isArray(given) || "data" in given) {
-    const reason = "it must be an object with the options of queue.add";
+    const reason = "in the outbox table, that column must hold a JSON object with options of " +
+      'queue.add, such as {"delayMs": 1000}. The input of the job belongs in the column data';
     throw new TrilogError("invalid_argument", `Cannot use column options: ${reason}`);
   }
   // SQL's functions for JSON write null for an absent value.

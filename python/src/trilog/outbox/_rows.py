@@ -54,7 +54,11 @@ def message_of_row(row: Row, unique_for_seconds: float) -> Fields:
     _parsed("data", row.data)
     options = _parsed("options", row.options)
     if not isinstance(options, dict | None):
-        raise invalid("use column options", "it is not an object")
+        reason = (
+            "in the outbox table, that column must hold a JSON object with the job's options, "
+            'such as {"delayMs": 1000}'
+        )
+        raise invalid("use column options", reason)
     message: Fields = {
         "text": row.data or "",
         "id": job_id_of(row.id),
