@@ -44,6 +44,7 @@ import {
   defaultConfig,
   effectiveValue,
 } from "../../../lib/gateways/kafka/settings/configs.ts";
+import { UNTIL_DONE } from "../../../lib/protocol/topics/topic_options.ts";
 import { type Cluster, clusterOf } from "../../manager/metadata/fixture.ts";
 import { HOST } from "./peer.ts";
 
@@ -190,6 +191,28 @@ Deno.test("the default retention applies only to new topics that state none", as
       values,
       name,
     );
+  }
+});
+
+Deno.test("resetting the settings of a job queue does not give it the default retention", async () => {
+  const admin = new Administrator();
+  admin.cluster.run(setDefaultRetention, { term: 1, retentionMs: 5_000 });
+  const resets = {
+    AlterConfigs: [{ name: "segment.ms", value: "9000" }],
+    IncrementalAlterConfigs: [{ name: "retention.ms", value: null, configOperation: 1 }],
+  };
+  for (const [api, configs] of Object.entries(resets)) {
+    for (const isQueue of [true, false]) {
+      const name = `${api}-${isQueue}`;
+      const options = isQueue ? [{ name: UNTIL_DONE, value: "true" }] : [];
+      const settings = { retentionBytes: 0, retentionMs: 60_000 };
+      admin.cluster.run(createConfiguredTopic, { name, partitions: 1, settings, options });
+      const resources = [{ resourceType: 2, resourceName: name, configs }];
+      await admin.ask(api, { resources, validateOnly: false });
+      const [{ value }] = await admin.describe(name, ["retention.ms"]);
+      const expected = isQueue ? [0, "-1"] : [5_000, "5000"];
+      assertEquals([admin.topic(name)!.settings.retentionMs, value], expected, name);
+    }
   }
 });
 

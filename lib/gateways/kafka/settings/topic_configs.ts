@@ -15,6 +15,7 @@ import {
   AUTO_CREATE,
   type TopicOption,
   topicOptionsMethod,
+  UNTIL_DONE,
 } from "../../../protocol/topics/topic_options.ts";
 import type { ClusterView } from "../cluster/cluster_view.ts";
 import { noSuchTopicError } from "../outcomes.ts";
@@ -71,10 +72,12 @@ export class TopicConfigs {
     if (topic === undefined) throw noSuchTopicError(name);
     const { settings, partitions } = topic;
     await this.refresh();
+    const options = this.optionsByTopic.get(name) ?? NO_CONFIG.options;
     return {
       settings,
-      options: this.optionsByTopic.get(name) ?? NO_CONFIG.options,
-      defaultRetentionMs,
+      options,
+      // The cluster's default would delete the unfinished jobs of a queue.
+      defaultRetentionMs: options.get(UNTIL_DONE) === "true" ? 0 : defaultRetentionMs,
       replicationFactor: Math.min(...partitions.map(({ replicas }) => replicas.length)),
     };
   }
