@@ -270,7 +270,8 @@ const backup = defineCommand({
     "the committed offsets of consumer groups, the job states of work groups, and the\n" +
     "key-value store. Its transactions are complete, and every finished job and\n" +
     "committed offset comes with the keys and messages that were written before it.\n" +
-    "Stop all writers for an exact copy. Transaction commits are briefly delayed.\n" +
+    "Applications may keep running, but what they write during the backup may be\n" +
+    "missing from it. Transaction commits are briefly delayed.\n" +
     "\n" +
     "The backup is written to a temporary file, and renamed to FILE only after it has\n" +
     "passed the same check as `restore --check`. An existing file is kept unless\n" +

@@ -172,14 +172,13 @@ const rerun = defineCommand({
 const cancel = defineCommand({
   name: "cancel",
   summary: "cancel jobs, so that they count as finished and do not run",
-  details: "A running job is aborted when its worker next renews the job's lease. Running\n" +
-    "jobs cannot be cancelled in a queue that has the setting --ordered. After you\n" +
-    "cancel a job with --id, a new job can be enqueued with the same id. Any other\n" +
-    "cancellation keeps the id in use, unless you add --free-id.\n" +
-    "If a running job of a workflow with a version has begun a step, it is only marked\n" +
-    "as cancelling, even in an ordered queue. It ends once its running steps are stored,\n" +
-    "so that its clean-up messages cannot overtake them, and a new job with its id waits\n" +
-    "for that too. --force aborts the steps instead, but an ordered queue refuses that.\n" +
+  details: "If a running job of a workflow with a version has begun a step, it is marked as\n" +
+    "cancelling, and ends once its running steps are stored or have timed out. Its\n" +
+    "clean-up messages, and a new job with its id, wait for that.\n" +
+    "Any other running job is aborted when its worker next renews the job's lease, and\n" +
+    "so is any job with --force. A queue with the setting --ordered refuses to abort jobs.\n" +
+    "After you cancel a job with --id, a new job can be enqueued with the same id. Any\n" +
+    "other cancellation keeps the id in use, unless you add --free-id.\n" +
     "If the command is interrupted, run it again.",
   examples: [
     "trilog job cancel senders --id welcome-42",

@@ -18,7 +18,11 @@ const flags = {
   with: { type: "list", help: "skip the seeds of the mix that lack one of these features" },
   keepGoing: { type: "boolean", help: "print only the failures, and continue after them" },
   plan: { type: "path", help: "run this stored plan of the mix instead of a seed" },
-  savePlan: { type: "path", help: "write the shrunk plan of a failed run of the mix to this file" },
+  savePlan: {
+    type: "path",
+    help: "write the shrunk plan of a failed run of the mix to this file; --json and " +
+      "--keep-going shrink nothing, and so write no plan",
+  },
   trace: { type: "path", help: "write every event of the run to this file (one run only)" },
   tla: {
     type: "path",

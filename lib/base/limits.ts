@@ -46,7 +46,7 @@ export const limits = {
    * start.
    */
   strangerMs: 60_000,
-  /** The number of consecutive wrong passwords that an address may send for a user. */
+  /** The number of wrong passwords that an address may send for a user in quick succession. */
   loginAttempts: 20,
   /** The time after which the address is granted one more attempt. */
   loginAttemptMs: 10_000,

@@ -652,7 +652,7 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
       "The grant is refused with `invalid_argument`. Use a prefix such as `orders-*` instead.",
     ],
     [
-      "Consecutive wrong passwords for one user from one IP address",
+      "Wrong passwords in quick succession for one user from one IP address",
       count(limits.loginAttempts),
       `That address gets one attempt every ${time(limits.loginAttemptMs)} for that user, and ` +
       "`too_many_attempts` otherwise.",

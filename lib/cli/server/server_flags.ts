@@ -151,7 +151,7 @@ export const brokerFlags = {
     type: "size",
     min: 0,
     help: "free disk space that streams must leave for jobs and keys, if the cluster has any; 0 " +
-      "disables it (default: 5% of the disk, between 32MiB and 2GiB)",
+      "disables it (default: 5% of trilog's data plus the free space, between 32MiB and 2GiB)",
   },
   memory: {
     type: "size",

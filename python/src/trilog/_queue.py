@@ -154,7 +154,8 @@ class BaseQueue(Generic[Input, Output]):
         """Declares the function that a worker calls for each job. It may be `async`.
 
         An exception that is not among `retry_for` makes the job dead at once. `Retry`, `Release`,
-        timeouts and crashes keep their effects.
+        the job's timeout and crashes keep their effects. A step's timeout is retried only if
+        `retry_for` covers `TimeoutError`.
         """
         checked_concurrency(concurrency)
         retried = checked_exceptions("retry_for", retry_for)

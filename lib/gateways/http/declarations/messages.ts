@@ -76,7 +76,11 @@ const messageFields = {
   id: optional(jobId, "The id of the job. A second message with the same id is not stored."),
   delay_seconds: optional(delay, "The time until the job is due."),
   expires_in_seconds: optional(delay, "The job is skipped once it has been due for this long."),
-  unique_for_seconds: optional(delay, "How long the id lasts once the job is due (default: 1 h)."),
+  unique_for_seconds: optional(
+    delay,
+    "How long the id lasts (default: 1 h). A workflow counts from the end of the job, and a " +
+      "plain queue from the time at which the job is due.",
+  ),
 };
 const needs = { unique_for_seconds: "id" };
 
