@@ -261,12 +261,20 @@ export class OpenTransaction implements Transaction {
   }
 }
 
+/** The server knows only that the producer's epoch has ended, which tells a user nothing. */
+export function endedTransactionError(cause: TrilogError): TrilogError {
+  const reason = "the transaction took too long, or another program has taken the transactional " +
+    "id. Nothing was committed. Run it again, and raise timeoutMs if it needs more time";
+  return new TrilogError("producer_fenced", `Cannot commit transaction: ${reason}`, { cause });
+}
+
 /**
  * Returns the error for a request that failed before the commit. The transaction is not committed,
  * whatever happened to that request, so the application must not get `outcome_unknown`.
  */
 export function errorBeforeCommit(thrown: unknown): unknown {
   const error = toTrilogError(thrown);
+  if (error.code === "producer_fenced") return endedTransactionError(error);
   if (error.code !== "outcome_unknown") return thrown;
   const message = `Cannot complete transaction: ${errorReason(error)}; nothing was committed`;
   return new TrilogError("unavailable", message, { cause: error });

@@ -30,7 +30,12 @@ import type { TransactionAccess } from "../connection/access.ts";
 import type { ConsumerProgress } from "./consumer_progress.ts";
 import { callCoordinatorPartition, coordinatorPartitionOf } from "../connection/coordinators.ts";
 import type { Partitioner } from "../producer/partitioner.ts";
-import { errorBeforeCommit, OpenTransaction, type Transaction } from "./transaction.ts";
+import {
+  endedTransactionError,
+  errorBeforeCommit,
+  OpenTransaction,
+  type Transaction,
+} from "./transaction.ts";
 
 export interface TransactionSettings {
   /** The progress of the transaction's consumer, or null if it has none. */
@@ -175,10 +180,7 @@ function commitFailure(cause: TrilogError): TrilogError {
     const message = `Cannot tell whether the transaction was committed: ${reason}`;
     return new TrilogError("outcome_unknown", message, { cause });
   }
-  if (cause.code !== "producer_fenced") return cause;
-  const reason = "the transaction took too long, or another program has taken the transactional " +
-    "id. Nothing was committed. Run it again, and raise timeoutMs if it needs more time";
-  return new TrilogError("producer_fenced", `Cannot commit transaction: ${reason}`, { cause });
+  return cause.code === "producer_fenced" ? endedTransactionError(cause) : cause;
 }
 
 function fencedError(id: string): TrilogError {

@@ -3,7 +3,7 @@
  * lost responses and consumers.
  */
 
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertMatch } from "@std/assert";
 import { sleep } from "../../../lib/base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../../lib/base/errors.ts";
 import type { Client } from "../../../lib/client/client.ts";
@@ -151,6 +151,14 @@ Deno.test("a transaction that timed out does not cost the client its id", async 
     await sleep(world.client.clock, 5_000);
   }, options);
   assertEquals(await world.outcome(slow), "producer_fenced");
+  assertMatch(await slow.catch(({ message }) => message), /raise timeoutMs/);
+  const late = world.client.transaction(async (transaction) => {
+    await Promise.all(queueLarge(transaction));
+    await sleep(world.client.clock, 5_000);
+    await transaction.produce("out", { value: "late" });
+  }, options);
+  assertEquals(await world.outcome(late), "producer_fenced");
+  assertMatch(await late.catch(({ message }) => message), /raise timeoutMs/);
   assertEquals(await world.write("next", options), "committed");
   assertEquals(await world.output(), ["next"]);
 });
