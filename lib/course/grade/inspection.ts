@@ -91,10 +91,10 @@ function modulesAt(path: string, starters: readonly string[]): FoundModules {
     return modulesInArchive(fileAt(path, basename(path)), starters);
   }
   if (!isDirectory) {
+    // The file is named after its student, so its name would defeat `--pseudonyms`.
     throw new UnusableSubmission(
-      `${
-        basename(path)
-      } is not a folder, a zip or tar archive, or a source file that the grader can run`,
+      "the submission is not a folder, a zip or tar archive, or a source file that the grader " +
+        "can run",
     );
   }
   return modulesAmong(filesInFolder(path), starters);

@@ -53,7 +53,7 @@ Deno.test("every student has a module to grade or a reason, and nothing else is 
     "cyd: Raft.ts",
     "dev: raft.js",
     "eve: hw/raft.ts",
-    "fay.pdf: fay.pdf is not a folder, a zip or tar archive, or a source file that the grader can run",
+    "fay.pdf: the submission is not a folder, a zip or tar archive, or a source file that the grader can run",
     "fay: raft.ts",
     "fox: hw/raft.ts",
     "gus: the zip file is damaged or encrypted: invalid zip data",
