@@ -52,8 +52,8 @@ export const command = defineCommand({
     "",
     "--app tests your own consumer instead, against a healthy cluster. Your program must " +
     "consume",
-    "$TRILOG_TOPIC in the group $TRILOG_GROUP, from $TRILOG_BOOTSTRAP or " +
-    "$KAFKA_BOOTSTRAP_SERVERS.",
+    "$TRILOG_TOPIC in the group $TRILOG_GROUP. The TypeScript library connects to",
+    "$TRILOG_BOOTSTRAP, and a Kafka client to $KAFKA_BOOTSTRAP_SERVERS.",
     "For each message, such as `order 17`, it must print what it did, such as `charged " +
     "order 17`.",
     "Sometimes trilog kills the program after it has printed such a line and before it can",

@@ -119,6 +119,7 @@ function commonBlocks(): string[] {
       "[Limits](limits.md#the-http-api) lists the size limits and timeouts.",
     ),
     md.table(["status", "meaning"], Object.entries({ ...COMMON_FAILURES, ...OTHER_FAILURES })),
+    "Some routes have further statuses, such as 410 and 412, which their sections list.",
     "These headers make a change [safe to retry](../http-api.md#retrying-safely):",
     md.table(
       ["header", "meaning"],

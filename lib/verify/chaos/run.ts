@@ -194,7 +194,8 @@ class Run {
     if (fleet.available.length === 0) {
       throw new TrilogError(
         "usage",
-        "Cannot inject faults: none of the requested faults is available on this machine",
+        "Cannot inject faults: none of the requested faults is available on this machine with " +
+          "this workload and this number of servers. Choose others with --faults",
       );
     }
     let leadersByGroup: ReadonlyMap<string, string> = new Map();

@@ -32,8 +32,8 @@ export const COMMON_FAILURES = {
 export const OTHER_FAILURES = {
   401: "The login is missing or wrong.",
   404: "Something that the request names does not exist.",
-  409:
-    "The topic already exists, the queue or group still has workers, or the request has expired.",
+  409: "The request conflicts with the current state. For example, the topic already exists, the " +
+    "job has finished, or the request has expired. The code of the error says which.",
   413: "The request or one of its messages is too large.",
   429: "Too many wrong passwords have come from the caller's address.",
   431: "The request line and the headers are too large together.",

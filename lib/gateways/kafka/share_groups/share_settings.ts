@@ -56,7 +56,7 @@ const shareSettings: Readonly<Record<string, ShareSetting>> = {
     defaultValue: String(DEFAULT_DELIVERY_LIMIT),
     documentation:
       "The maximum number of deliveries of a message, from 1 to 999. After that, the " +
-      "message is dead-lettered.",
+      "message becomes a dead job.",
     validValuePattern: /^[1-9]\d{0,2}$/,
     toWorkSettings: (value) => ({ retries: Number(value) - 1 }),
     fromWorkSettings: ({ retries }) => String(retries + 1),
