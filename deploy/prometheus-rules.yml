@@ -596,7 +596,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Queue {{ $labels.group }} accepts no new jobs from {{ $labels.topic }}"
+          summary: "Queue {{ $labels.group }} starts no new jobs from {{ $labels.topic }}"
           description: >-
             A queue tracks as many jobs in a partition as it can, so new jobs wait. Retry or cancel
             dead, delayed and suspended jobs, or add partitions.

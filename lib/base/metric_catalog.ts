@@ -361,7 +361,7 @@ const JOB_METRICS = {
     ...QUEUE,
   ),
   trilog_jobs_full_partitions: gauge(
-    "Partitions from which the group accepts no new jobs, because its table of jobs is full.",
+    "Partitions from which the group starts no new jobs, because its table of jobs is full.",
     ...QUEUE,
   ),
   trilog_jobs_unthrottled_seconds: gauge(

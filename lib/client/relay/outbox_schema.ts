@@ -77,7 +77,9 @@ export function sqlOfDialect(dialect: OutboxDialect): DialectSql {
 /** SQL has no parameters for the names of tables, so only plain names are accepted. */
 export function validTableName(table: string): string {
   if (typeof table === "string" && /^([a-z_]\w{0,62}\.)?[a-z_]\w{0,54}$/i.test(table)) return table;
-  const reason = "it must be TABLE or SCHEMA.TABLE, of letters, digits and underscores";
+  const reason =
+    "it must be TABLE or SCHEMA.TABLE, of letters, digits and underscores. Neither part " +
+    "may begin with a digit, and TABLE has at most 55 characters";
   throw new TrilogError("invalid_argument", `Cannot use option table: ${reason}`);
 }
 

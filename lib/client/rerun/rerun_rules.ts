@@ -80,8 +80,8 @@ export function obstacleOf(
   if (job.restarts > 0) {
     const text =
       "it has restarted (continue-as-new), so a rerun would begin with the original input and " +
-      `repeat all its earlier runs. ${state === "dead" ? "Retry it, or add" : "Add"} a job ` +
-      "with the state that it needs";
+      "repeat all its earlier runs. Add a job with the state that it needs" +
+      (state === "dead" ? ", or retry this one if it has sent no clean-up message" : "");
     return { reason: "restarted", text };
   }
   if (input !== "kept") {

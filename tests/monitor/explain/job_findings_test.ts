@@ -134,7 +134,7 @@ Deno.test("a key is stuck only if its job is not simply waiting in a backlog", (
 Deno.test("a full table is a problem", () => {
   assertStringIncludes(
     problemsOf({ fullPartitions: 1 })[0],
-    "trouble: Group g accepts no new jobs",
+    "trouble: Group g starts no new jobs",
   );
 });
 

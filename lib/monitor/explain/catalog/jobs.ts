@@ -265,7 +265,7 @@ export const JOB_FINDINGS = {
       expression: [`max by ${QUEUE} (trilog_jobs_full_partitions) > 0`],
       duration: "1m",
       severity: "critical",
-      summary: "Queue {{ $labels.group }} accepts no new jobs from {{ $labels.topic }}",
+      summary: "Queue {{ $labels.group }} starts no new jobs from {{ $labels.topic }}",
       description: "A queue tracks as many jobs in a partition as it can, so new jobs wait. " +
         "Retry or cancel dead, delayed and suspended jobs, or add partitions.",
     },

@@ -368,12 +368,11 @@ function fullTable(queue: QueueReport, command: CommandLine): Statement | null {
   if (fullPartitions === 0) return null;
   return {
     ...codeAndLevel("jobs_table_full"),
-    text: `${termsOf(queue).leading} accepts no new jobs from ` +
-      `${counted(fullPartitions, "partition")}${inTopic(queue, "of")}: each has reached the ` +
-      "limit of a million unfinished jobs, where consecutive jobs in the same state count as " +
-      "one",
-    advice: "New jobs are accepted as these finish. Cancel dead, delayed or suspended jobs " +
-      "that are no longer needed, or add partitions",
+    text: `${termsOf(queue).leading} starts no new jobs from ` +
+      `${counted(fullPartitions, "partition")}${inTopic(queue, "of")}: it already tracks a ` +
+      "million unfinished jobs there, which is the limit",
+    advice: "New jobs are still stored, and start as the earlier ones finish. Cancel dead, " +
+      "delayed or suspended jobs that are no longer needed, or add partitions",
     command: command(`group describe ${argumentWord(group)}`),
   };
 }

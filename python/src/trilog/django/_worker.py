@@ -37,7 +37,10 @@ def add_queue_arguments(parser: argparse.ArgumentParser) -> None:
 def chosen_queues(names: Sequence[str], modules: Sequence[str]) -> list[BaseQueue[Any, Any]]:
     queues = [*task_queues(names if names or modules else None), *targets.load(*modules)]
     if not queues:
-        reason = "setting TASKS has no TrilogBackend, and no module of native queues is named"
+        reason = (
+            "the setting TASKS has no TrilogBackend, and the command names no module. Add that "
+            "backend to TASKS, or pass the module that declares your queues as an argument"
+        )
         raise invalid("find a queue", reason)
     return queues
 

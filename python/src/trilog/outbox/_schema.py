@@ -63,7 +63,10 @@ def checked_table(table: str) -> str:
     """SQL has no parameters for the names of tables, so only plain names are accepted."""
     pattern = r"([a-z_]\w{0,62}\.)?[a-z_]\w{0,54}"
     if not isinstance(table, str) or not re.fullmatch(pattern, table, re.ASCII | re.IGNORECASE):
-        reason = "it must be TABLE or SCHEMA.TABLE, of letters, digits and underscores"
+        reason = (
+            "it must be TABLE or SCHEMA.TABLE, of letters, digits and underscores. Neither part "
+            "may begin with a digit, and TABLE has at most 55 characters"
+        )
         raise invalid("use option table", reason)
     return table
 
