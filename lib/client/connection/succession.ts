@@ -13,8 +13,9 @@ const REUSE_MS = 1_000;
 export class ClusterRestoredError extends TrilogError {
   constructor() {
     const reason = "this client has switched to a cluster that was restored from a backup, where " +
-      "an earlier address or offset may name another job. Look the job up again by its id, " +
-      "repeat any other call, and create consumers again";
+      "an earlier job address or offset may name another job. If you were waiting for a job, look " +
+      "it up again by its id, or search for it if it has none. Create a consumer again, and " +
+      "repeat any other call";
     super("wrong_cluster", `Cannot continue with the earlier cluster: ${reason}`);
   }
 }

@@ -38,8 +38,9 @@ def chosen_queues(names: Sequence[str], modules: Sequence[str]) -> list[BaseQueu
     queues = [*task_queues(names if names or modules else None), *targets.load(*modules)]
     if not queues:
         reason = (
-            "the setting TASKS has no TrilogBackend, and the command names no module. Add that "
-            "backend to TASKS, or pass the module that declares your queues as an argument"
+            "the setting TASKS has no TrilogBackend, and no module was named. Add that backend to "
+            "TASKS, or name the module that declares your queues, as in "
+            "manage.py trilog_worker shop.queues"
         )
         raise invalid("find a queue", reason)
     return queues

@@ -55,7 +55,10 @@ async def add_async(
     if callable(session) and hasattr(session, "registry"):
         session = session()
     if not hasattr(session, "run_sync"):
-        reason = "it is neither an AsyncSession nor an AsyncConnection of SQLAlchemy"
+        reason = (
+            "it is neither an AsyncSession nor an AsyncConnection of SQLAlchemy. For a blocking "
+            "connection, use outbox.add"
+        )
         raise invalid("use the connection for the outbox", reason)
     message = _message_of(queue, data, options)
     if is_large(message["text"]):
