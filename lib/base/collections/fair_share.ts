@@ -1,6 +1,6 @@
 /**
  * PURE. This module chooses which entry to evict from a full table that many users share, so that
- * one user cannot push out the entries of others.
+ * one user cannot reduce the entries of another below an equal share.
  */
 
 /**

@@ -115,7 +115,7 @@ export const recordAuditEntries = change({
 
 /**
  * Adds an entry to the audit log. If the log is full, the oldest entry of the caller with the most
- * entries is dropped, so that one user cannot push out the entries of another.
+ * entries is dropped, so that one user cannot reduce those of another below an equal share.
  */
 export function appendAuditEntry({ audit }: Pick<MetadataState, "audit">, entry: AuditEntry): void {
   audit.push({ ...entry, act: truncateAuditText(entry.act) });

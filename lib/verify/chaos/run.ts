@@ -195,7 +195,7 @@ class Run {
       throw new TrilogError(
         "usage",
         "Cannot inject faults: none of the requested faults is available on this machine with " +
-          "this workload and this number of servers. Choose others with --faults",
+          "this workload and this number of servers. Choose others with --chaos",
       );
     }
     let leadersByGroup: ReadonlyMap<string, string> = new Map();
