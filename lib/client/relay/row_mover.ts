@@ -171,7 +171,7 @@ function stopwatch(clock: Clock): () => number {
 function requireRecentRead(ageMs: number): void {
   if (ageMs <= MAX_READ_AGE_MS) return;
   const reason = `they were read more than ${MAX_READ_AGE_MS / 1_000} seconds ago, so another ` +
-    "relay may have sent them meanwhile. Any that remain in the table are read again";
+    "relay may have sent them meanwhile";
   throw new TrilogError("unavailable", `Cannot send the rows: ${reason}`);
 }
 

@@ -153,7 +153,7 @@ class Mover:
         if is_obsolete():
             reason = (
                 f"they were read more than {MAX_READ_AGE_SECONDS} seconds ago, so another "
-                "relay may have sent them meanwhile. Any that remain in the table are read again"
+                "relay may have sent them meanwhile"
             )
             raise TrilogError("unavailable", f"Cannot send the rows: {reason}")
         path, fields = self._queue.topic_path("messages"), {"messages": messages}

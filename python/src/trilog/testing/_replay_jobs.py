@@ -185,7 +185,8 @@ class _Replayer:
                 f"its handler has reached no new step within {_STALL_SECONDS} seconds. Check what "
                 "it waits for outside steps, such as a limiter that jobs share"
             )
-            stall = TrilogError("deadline_exceeded", f"Cannot replay the job: {reason}")
+            message = f"Cannot check the job with replay_jobs: {reason}"
+            stall = TrilogError("deadline_exceeded", message)
             replay.abort("retry", {"error": str(stall)}, stall, _clock.monotonic())
         finally:
             run.cancel()
