@@ -208,7 +208,7 @@ export class Consumer implements AsyncIterable<Message> {
    */
   async each(handler: (message: Message) => unknown): Promise<void> {
     if (typeof handler !== "function" || this.handlerCalls !== null) {
-      const reason = "call each once for a consumer, and pass it a function";
+      const reason = "call consumer.each only once, and pass it a function";
       throw new TrilogError("invalid_argument", `Cannot consume as group ${this.group}: ${reason}`);
     }
     this.markLastDeliveredDone();
