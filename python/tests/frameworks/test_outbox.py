@@ -294,3 +294,8 @@ def test_mistakes_are_refused_at_once(db, client, queue):
         with fails_with("invalid_argument"):
             mistake()
     assert db.execute("SELECT * FROM trilog_outbox").fetchall() == []
+
+
+def test_a_relay_asks_for_a_list_when_it_gets_a_single_queue(queue):
+    with pytest.raises(TrilogError, match="pass a list of queues"):
+        outbox.Relay(lambda: sqlite3.connect(":memory:"), queue)

@@ -59,7 +59,7 @@ class Relay:
         poll: Duration = 0.5,
         unique_for: Duration = 3_600,
     ) -> None:
-        given = list(queues)
+        given = list(queues) if isinstance(queues, Iterable) else []
         require_blocking(connect)
         if not callable(connect) or hasattr(connect, "cursor"):
             raise invalid("start a relay", "pass a function that opens a connection")
