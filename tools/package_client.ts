@@ -10,6 +10,7 @@
  * when it installs from the repository (see `package.json`).
  */
 
+import { gzipSync } from "node:zlib";
 import { copySync, existsSync, walkSync } from "@std/fs";
 import { relative } from "@std/path";
 import { OS } from "../lib/base/platform/deno_os.ts";
@@ -128,10 +129,12 @@ async function install(source: string, manifest: Manifest, target: string): Prom
   const files = [...walkSync(`${source}/package`, { includeDirs: false })]
     .map(({ path }) => `${relative(source, path).replaceAll("\\", "/")}\n`);
   Deno.writeTextFileSync(`${source}/files.txt`, files.sort().join(""));
-  await run(source, "tar", "-czf", "archive.tgz", "-T", "files.txt");
+  await run(source, "tar", "-cf", "archive.tar", "-T", "files.txt");
+  // The level of compression cannot be chosen in the same way in every tar.
+  const compressed = gzipSync(Deno.readFileSync(`${source}/archive.tar`), { level: 9 });
   Deno.mkdirSync(target, { recursive: true });
   const archive = `${manifest.name}-${manifest.version}.tgz`;
-  Deno.renameSync(`${source}/archive.tgz`, `${target}/${archive}`);
+  Deno.writeFileSync(`${target}/${archive}`, compressed);
   // Without the archives of other versions, a pattern with a star names one file.
   for (const { name } of Deno.readDirSync(target)) {
     if (/^trilog-.*\.tgz$/.test(name) && name !== archive) Deno.removeSync(`${target}/${name}`);
