@@ -510,9 +510,8 @@ export class JobChange {
     }
     if (!this.isCheckIncomplete) return;
     onWarning?.(
-      "Cannot check whether the other groups have finished the job: a request has failed. The " +
-        "job is cancelled in this group, but another group of its topic may still run it. To " +
-        "check a group, use trilog job show",
+      "Cannot check whether the other groups have finished the job: a request has failed. Your " +
+        "cancellation has succeeded, but they may still run the job. Check with trilog job show",
     );
   }
 }
