@@ -97,5 +97,5 @@ function verdictOf(outcome: string, cause: unknown): Verdict {
 function stallError(): TrilogError {
   const reason = `its handler has reached no new step within ${formatDuration(STALL_MS)}. Check ` +
     "what it awaits outside steps, such as a limiter that jobs share";
-  return new TrilogError("deadline_exceeded", `Cannot check the job with replayJobs:  ${reason}`);
+  return new TrilogError("deadline_exceeded", `Cannot check the job with replayJobs: ${reason}`);
 }

@@ -88,7 +88,7 @@ Deno.test("invalid rows are marked and reported once, and the others are sent in
     const invalid = [
       ["{", null, /column data: it is not JSON/],
       ['"wrong"', null, /^n: is wrong/],
-      ["1", "[]", /column options: .* must hold a JSON object/],
+      ["1", "[]", /column options: in the outbox table, that column must hold a JSON object/],
       ["1", { delay: 5 }, /option "delay": it is unknown/],
       ["1", { delayMs: "5" }, /option delayMs: it is not a number/],
       [`"${"x".repeat(2 ** 20)}"`, null, /limit/],

@@ -449,9 +449,8 @@ function withoutGroup(
     // The cluster cannot tell an event without subscriptions from a queue without a group.
     advice: "If it is an event, create its subscriptions, and give them the option `from: " +
       '"earliest"` (`start="earliest"` in Python) so that they get these messages. If it needs ' +
-      "no subscriptions, run `trilog " +
-      "topic alter` with `--until-done off` and a `--retention-time`. If it is a queue, start a " +
-      "worker",
+      "no subscriptions, run `trilog topic alter` with `--until-done off` and a " +
+      "`--retention-time`. If it is a queue, start a worker",
     command: `${command(`work ${argumentWord(topic)} --group GROUP`)} -- COMMAND`,
   }];
 }
