@@ -45,6 +45,18 @@ Deno.test("a lost server is replaced by an empty one that joins the survivors", 
   assertMatch(findingAbout("s1", { ...status, version: 110 }).command, /^trilog broker/);
 });
 
+Deno.test("after a recovery, no finding advises starting a lost server as it is", () => {
+  const adviceIn = (status) =>
+    explainCluster(evidenceOf(status)).map(({ text, advice }) => `${text} ${advice}`).join("\n");
+  const plainStart = /Starting|Restart/;
+  for (const live of [["s4"], ["s4", "s5"]]) {
+    const status = recovered(live);
+    assertNotMatch(adviceIn(status), plainStart);
+    assertMatch(outageOf(evidenceOf(status)).text, /only without its old manager\/ directory/);
+    assertMatch(adviceIn({ ...status, version: 110 }), plainStart);
+  }
+});
+
 Deno.test("a survivor that has kept its old manager is told to move it away", () => {
   const contacts = new Map([["s5", { ...ANSWERS, identities: { broker: "r-s5", manager: "x" } }]]);
   const { text, advice } = findingAbout("s5", recovered(["s4"]), { contacts });

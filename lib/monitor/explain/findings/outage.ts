@@ -10,6 +10,7 @@ import { isStorePartition, type PartitionStatus } from "../../../protocol/mod.ts
 import { groupedNumber } from "../../../base/text/units.ts";
 import { brokerState, isUserPartition } from "../cluster_state.ts";
 import type { Evidence } from "../evidence.ts";
+import { formerServerOf } from "../remedies/former_servers.ts";
 import { hasLostData } from "./identities.ts";
 import { isValuePartition } from "../../../protocol/jobs/value_partitions.ts";
 
@@ -159,7 +160,7 @@ export function outageOf(evidence: Evidence): Outage | null {
   const effect = effectOf(halted.map(({ partition }) => partition), evidence);
   const text = stopped.length === 0
     ? `${effect}: there is no leader, and the replicas are electing one`
-    : `${effect}: ${reasonOf(causes)}. ${remedyFor(stopped, causes)}`;
+    : `${effect}: ${reasonOf(causes)}. ${remedyFor(stopped, causes, evidence)}`;
   return { text, causes, stopped: new Set(stopped.map(({ name }) => name)) };
 }
 
@@ -258,7 +259,11 @@ function reasonOf(causes: Outage["causes"]): string {
 }
 
 /** Describes the smallest action that lets all stopped partitions accept writes again. */
-function remedyFor(stopped: readonly StoppedPartition[], causes: Outage["causes"]): string {
+function remedyFor(
+  stopped: readonly StoppedPartition[],
+  causes: Outage["causes"],
+  evidence: Evidence,
+): string {
   if (stopped.every(({ isOnlyReplicaDamaged }) => isOnlyReplicaDamaged)) {
     return "There is no other replica, but the intact data can be salvaged";
   }
@@ -266,6 +271,11 @@ function remedyFor(stopped: readonly StoppedPartition[], causes: Outage["causes"
     return "The surviving data can be recovered";
   }
   const names = [...new Set(stopped.flatMap(({ restorable }) => restorable))].sort();
+  // A server must not simply be started if `trilog recover` has left its manager out.
+  if (names.some((name) => formerServerOf(name, evidence) !== null)) {
+    return "After `trilog recover`, a missing server may return only without its old manager/ " +
+      "directory. If its data is lost, `trilog cluster recover` continues with the surviving data";
+  }
   // Find the smallest number n for which bringing back any n of these brokers gives every partition
   // a majority.
   const sufficientCount =
