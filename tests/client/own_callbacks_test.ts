@@ -162,6 +162,29 @@ Deno.test("handlers that share one shutdown, which also closes the client, finis
     }
   }));
 
+Deno.test("a client that is closed before its worker has stopped names the job that may run again", () =>
+  smallScenario(async ({ client, printed, wait }) => {
+    for (const kind of ["queue", "workflow"]) {
+      for (const stops of [true, false]) {
+        for (const remainingMs of [0, 10, 20_000]) {
+          const [own, name] = [client.duplicate(null), `${kind}-${stops}-${remainingMs}`];
+          await client[kind](name).add(null);
+          const worker = own[kind](name).process(async () => {
+            if (stops) void worker.stop();
+            own.close();
+            if (remainingMs > 0) await wait(remainingMs);
+          }, { stopOnSignal: false });
+          await worker.finished;
+          await wait(100);
+          const named = printed.splice(0).map((line) =>
+            /outcome of job (\S+): its client/.exec(line)?.[1]
+          );
+          assertEquals(named, [`${name}/0/0`]);
+        }
+      }
+    }
+  }));
+
 Deno.test("a consumer's handler that stops it and closes the client still commits", () =>
   smallScenario(async ({ client }) => {
     await client.createTopic("orders");

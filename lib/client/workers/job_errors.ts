@@ -100,3 +100,9 @@ export class UnreportedOutcomeError extends TrilogError {
     super("outcome_unknown", `Cannot report the outcome of job ${address}: ${reason}`);
   }
 }
+
+/** Returns the warning for a job whose outcome was not reported before its client was closed. */
+export function closedBeforeReportWarning(address: string): string {
+  return `Cannot report the outcome of job ${address}: its client was closed. The job may run ` +
+    "again. Await worker.stop() before you call client.close()";
+}

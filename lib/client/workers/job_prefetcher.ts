@@ -51,7 +51,7 @@ import { RunningJobs } from "./running_jobs.ts";
 import { printWarning } from "../system_stderr.ts";
 import { lostValueError } from "../workflows/value_transfers.ts";
 import { WorkerSteps } from "./worker_steps.ts";
-import { awaitingRepair, PermanentError } from "./job_errors.ts";
+import { awaitingRepair, closedBeforeReportWarning, PermanentError } from "./job_errors.ts";
 import { versionOf, type WorkAccess, type WorkOptions } from "./work_options.ts";
 import { FairPrefetch } from "./fair_prefetch.ts";
 import { LeaseDeadlines } from "./lease_deadlines.ts";
@@ -772,6 +772,9 @@ export class JobPrefetcher {
     for (const result of results) {
       this.leasedJobs.delete(result.job);
       if (isTransient && !isClosed) this.unreported.add(result);
+      if (isClosed && result.started !== null && result.outcome !== "release") {
+        (this.access.warn ?? printWarning)(closedBeforeReportWarning(result.started.address));
+      }
       result.reject(error);
     }
     if (!isTransient) this.fail(error);
