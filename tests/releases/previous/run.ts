@@ -1,7 +1,8 @@
 /**
  * This script (`deno task suite previous-release`) runs the manual and the Python tests of an
  * earlier release against this build, with the libraries of that release and with the current ones.
- * It also compiles the TypeScript programs of that manual strictly, with the current types.
+ * It also compiles the TypeScript programs of that manual strictly, with the current types, and
+ * runs programs of that release which depend on calls whose behaviour has changed (`scripts.ts`).
  * It fails on a difference that `page_differences.ts` or `python_differences.ts` does not list, and
  * on a listed one that does not occur. Arguments select a part, the libraries, pages or test files:
  *
@@ -18,15 +19,21 @@ import { type Check, type Outcome, STATES } from "./check.ts";
 import { manual } from "./manual.ts";
 import { python } from "./python.ts";
 import { AGES, COMMIT, VERSION } from "./release.ts";
+import { scripts } from "./scripts.ts";
 import { types } from "./types.ts";
 
-const PARTS = { manual, python, types };
+const PARTS = { manual, python, scripts, types };
 
 /** The old libraries come first, because their users upgrade nothing but the servers. */
-const ORDER = [["manual", "old"], ["python", "old"], ["python", "new"], ["manual", "new"], [
-  "types",
-  "new",
-]] as const;
+const ORDER = [
+  ["manual", "old"],
+  ["python", "old"],
+  ["scripts", "old"],
+  ["python", "new"],
+  ["manual", "new"],
+  ["scripts", "new"],
+  ["types", "new"],
+] as const;
 
 /**
  * Returns the checks that the arguments select, by part and age. The name of a part stands for all
