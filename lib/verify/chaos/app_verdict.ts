@@ -47,13 +47,13 @@ export function appVerdictOf(
   ];
   const shareOfOrders = (count: number) => `${count} of ${orders} orders`;
   const violationSummaries = [
-    ...repeated.length > 0 ? [`${shareOfOrders(repeated.length)} more than once`] : [],
-    ...lost.length > 0 ? [`${shareOfOrders(lost.length)} never`] : [],
+    ...repeated.length > 0 ? [`${verb} ${shareOfOrders(repeated.length)} more than once`] : [],
+    ...lost.length > 0 ? [`never ${verb} ${shareOfOrders(lost.length)}`] : [],
   ];
   const killed = `the program was killed ${counted(kills, "time")}`;
   const findings = {
     kept: `it ${verb} each of ${orders} orders once`,
-    broken: `it ${verb} ${listed(violationSummaries)}`,
+    broken: `it ${listed(violationSummaries)}`,
     inconclusive: `it stopped making progress while ${
       shareOfOrders(missing.length)
     } were still waiting`,

@@ -13,7 +13,7 @@ const done = (...numbers: number[]) => {
 
 Deno.test("the verdict lists each order that was processed twice or never, using the program's own verb", () => {
   assertEquals(appVerdictOf(3, done(1, 2, 2), 1).lines, [
-    "BROKEN: it charged 1 of 3 orders more than once and 1 of 3 orders never; " +
+    "BROKEN: it charged 1 of 3 orders more than once and never charged 1 of 3 orders; " +
     "the program was killed 1 time",
     "  order 2 was charged twice",
     "  order 3 was never charged",
