@@ -1,6 +1,7 @@
 """These tests check the calls with which an application adds and follows jobs."""
 
 import asyncio
+import re
 import threading
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -132,6 +133,18 @@ def test_add_many_reports_the_jobs_that_were_stored(client, name):
     with pytest.raises(trilog.AddManyError) as caught:
         client.queue(name).add_many([*range(100), trilog.NewJob(0, priority="urgent")])
     assert [job is None for job in caught.value.added] == [False] * 100 + [True]
+
+
+@pytest.mark.parametrize("at", [0, 7, 100, 203])
+@pytest.mark.parametrize(
+    "bad", [trilog.NewJob(0, priority="urgent"), "x" * 1_100_000], ids=["priority", "size"]
+)
+def test_an_error_of_add_many_locates_the_job_in_the_whole_list(client, name, at, bad):
+    with pytest.raises(trilog.TrilogError) as caught:
+        client.queue(name).add_many([*range(at), bad])
+    text = str(caught.value)
+    first = re.search(r"is job number (\d+)", text)
+    assert int(re.search(r"messages\[(\d+)\]", text)[1]) + int(first[1] if first else 0) == at
 
 
 def test_errors_name_the_queue(client, name):

@@ -112,6 +112,13 @@ class AddManyError(TrilogError):
         self.added = added
 
 
+def with_position(error: TrilogError, first: int) -> TrilogError:
+    """A server numbers the jobs of one request, whereas the caller knows only the whole list."""
+    if first == 0 or error.code not in ("invalid_argument", "message_too_large"):
+        return error
+    return TrilogError(error.code, f"{error}. In this request, messages[0] is job number {first}")
+
+
 def checked_concurrency(concurrency: int) -> int:
     if type(concurrency) is not int or not 1 <= concurrency <= MAX_CONCURRENCY:
         raise invalid("use option concurrency", f"it must be from 1 to {MAX_CONCURRENCY:,}")
@@ -374,6 +381,7 @@ class AddableQueue(BaseQueue[Input, Output]):
     ) -> Operation[list[Any]]:
         added: list[Any] = []
         for batch in batches(messages, lambda message: len(str(message)), _BATCH_CHARACTERS):
+            first = len(added)
             failure = None
             try:
                 response = yield from self._send({"messages": batch})
@@ -385,6 +393,7 @@ class AddableQueue(BaseQueue[Input, Output]):
             if failure is not None and not any(added):
                 raise failure
             if failure is not None:
+                failure = with_position(failure, first)
                 raise AddManyError(failure, added + [None] * (len(messages) - len(added)))
         return added
 
