@@ -147,6 +147,14 @@ def test_an_error_of_add_many_locates_the_job_in_the_whole_list(client, name, at
     assert int(re.search(r"messages\[(\d+)\]", text)[1]) + int(first[1] if first else 0) == at
 
 
+def test_a_change_without_a_condition_offers_only_conditions_that_exist(client, name):
+    queue = client.queue(name)
+    queue.add(1)
+    for change in (queue.cancel, queue.retry):
+        with pytest.raises(trilog.TrilogError, match=r"give address, id, state, error or key$"):
+            change()
+
+
 def test_errors_name_the_queue(client, name):
     queue = client.queue(name)
     job = queue.add(1)

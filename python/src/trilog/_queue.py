@@ -288,6 +288,9 @@ class BaseQueue(Generic[Input, Output]):
                 del fields["force"]
         else:
             fields = {**filter_fields(selection, RetrySelection), **switches(**options)}
+        # The server's own refusal would offer the condition `topic`, which a queue does not take.
+        if not selection:
+            raise invalid(f"{action} jobs", "give address, id, state, error or key")
         request = change("POST", path, fields, _BULK_TIMEOUT)
         try:
             response = yield from self._definition.send(request, has_address="address" in fields)
