@@ -172,9 +172,9 @@ const rerun = defineCommand({
 const cancel = defineCommand({
   name: "cancel",
   summary: "cancel jobs, so that they count as finished and do not run",
-  details: "If a running job of a workflow with a version has begun a step, it is marked as\n" +
-    "cancelling, and ends once its running steps are stored or have timed out. Its\n" +
-    "clean-up messages, and a new job with its id, wait for that.\n" +
+  details: "If a running job of a workflow with a version has begun a step or passed a wait,\n" +
+    "it is marked as cancelling, and ends once its running steps are stored or have\n" +
+    "timed out. Its clean-up messages, and a new job with its id, wait for that.\n" +
     "Any other running job is aborted when its worker next renews the job's lease, and\n" +
     "so is any job with --force. A queue with the setting --ordered refuses to abort jobs.\n" +
     "After you cancel a job with --id, a new job can be enqueued with the same id. Any\n" +

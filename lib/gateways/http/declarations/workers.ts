@@ -143,7 +143,7 @@ const leasedJob = record("LeasedJob", {
   in_wait: optional(flag, "True if an earlier run has begun a wait that is not among `steps`."),
   interrupted_after: optional(
     whole,
-    "In a workflow, the number of steps and waits that the job had when a run of it last crashed, timed out or was reported without `steps_ended`. It is absent if none was.",
+    "In a workflow, the number of steps, waits and cursors that the job had when a run of it last crashed, timed out or was reported without `steps_ended`. It is absent if none was.",
   ),
   parent: optional(parentJob, "The job that has created this one as its child."),
   versioned: optional(versionedJob, "It is present if the worker has stated a version."),
@@ -203,7 +203,10 @@ const awaitsRepair = {
 };
 
 const death = {
-  dead_after_attempt: optional(whole, "If the job is dead, the number of its last attempt."),
+  dead_after_attempt: optional(
+    whole,
+    "If the job is dead and the outcome is not `done`, the number of its last attempt.",
+  ),
 };
 
 const results = optional(
