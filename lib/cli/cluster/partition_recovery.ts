@@ -114,7 +114,8 @@ export function waitingText(status: PartitionStatus, cluster: ClusterStatus): st
   const [name, survivor] = [partitionLabel(status), copyingSurvivorOf(status, cluster)];
   return survivor === null
     ? `waiting for ${name} to elect a leader`
-    : `waiting for ${survivor.id} to copy ${name}, which needs disk space (see \`trilog explain\`)`;
+    : `waiting for ${survivor.id} to copy ${name}. If this takes long, check its disk space with ` +
+      "`trilog explain`";
 }
 
 /**
