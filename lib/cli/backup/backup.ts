@@ -233,13 +233,17 @@ function upToLevel(writer: Destination, maxLevel: number): (part: Part) => void 
   return (part) => {
     const needed = levelFor(part);
     if (needed <= maxLevel) return writer.add(part);
-    const subject = "group" in part
+    const subject = part.kind === "work_steps"
+      ? `the unfinished jobs of group ${part.page.group}`
+      : "group" in part
       ? `group ${part.group}`
       : "topic" in part
       ? `topic ${part.topic}`
       : "the cluster";
     const action = `Cannot back up ${subject} for feature level ${maxLevel}`;
-    const reason = `it needs feature level ${needed}. Raise --max-level, or leave it out`;
+    const reason = part.kind === "work_steps"
+      ? `their steps need feature level ${needed}. Let them finish, cancel them, or raise --max-level`
+      : `it needs feature level ${needed}. Raise --max-level, or omit that flag`;
     throw new TrilogError("unsupported_version", `${action}: ${reason}`);
   };
 }

@@ -29,6 +29,22 @@ Deno.test("a backup fails if its file would need a level above --max-level", asy
   assertEquals(levelOfBackup(await backUpFor(3)()), 3);
 });
 
+Deno.test("a backup that steps keep above --max-level names their queue, and works once they are gone", async () => {
+  for (const [maxLevel, options] of [[7, {}], [8, { refuseLate: true }]]) {
+    const world = await World.start(1);
+    const queue = world.client.workflow("orders", { version: 1, history: false });
+    const job = await world.settle(queue.add(null));
+    const wait = (job) => job.waitFor("paid", { timeoutMs: 3_600_000, ...options });
+    const worker = queue.process(wait, { stopOnSignal: false });
+    while ((await world.settle(job.status())).state !== "suspended");
+    await world.settle(worker.stop());
+    const subject = `jobs of group orders for feature level ${maxLevel}`;
+    await rejectsWith("unsupported_version", () => world.backUp({ maxLevel }), subject);
+    await world.settle(queue.cancel(job.address));
+    await world.backUp({ maxLevel });
+  }
+});
+
 Deno.test("a stalled run of a restore does not rewind offsets after another run has finished", async () => {
   const source = await worldWithQueue();
   await source.commit("readers", "q", 1);
