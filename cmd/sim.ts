@@ -13,7 +13,10 @@ const flags = {
     help: "number of runs, with consecutive seeds starting at --seed (default: 1)",
   },
   for: { type: "duration", help: "run consecutive seeds until this time has passed" },
-  faults: { type: "list", help: "inject only these kinds of faults" },
+  faults: {
+    type: "list",
+    help: "draw faults from these kinds, apart from those that a scenario needs",
+  },
   system: { type: "choice", choices: SYSTEMS, default: "atm", help: "the system to simulate" },
   with: { type: "list", help: "skip the seeds of the mix that lack one of these features" },
   keepGoing: { type: "boolean", help: "print only the failures, and continue after them" },

@@ -6,14 +6,15 @@ See jobs.ts for what it reads and prints.
 import os
 import sys
 import time
+from os import environ
 from urllib.parse import quote
 
 from celery import Celery
 
 key, secret = (
-    quote(os.environ[name], safe="") for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
+    quote(environ[name], safe="") for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
 )
-app = Celery("shop", broker=f"sqs://{key}:{secret}@{os.environ['SQS_ADDRESS']}")
+app = Celery("shop", broker=f"sqs://{key}:{secret}@{environ['SQS_ADDRESS']}")
 app.conf.broker_transport_options = {
     "region": "us-east-1",
     "is_secure": False,
