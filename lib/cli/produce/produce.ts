@@ -78,7 +78,8 @@ export const produceFlags = {
   },
   uniqueFor: {
     type: "duration",
-    help: "how long the id is remembered after the job is due; the default is 1h",
+    help:
+      "how long the id is remembered after the job is due, or in a workflow after it has finished; the default is 1h",
   },
   linger: {
     type: "duration",

@@ -155,7 +155,8 @@ export class RowMover {
     const { table, queue: { name: queue } } = this;
     const reason = printable(reportedErrorOf(detail).message);
     if (!await table.markInvalid(id, reason)) return;
-    const message = `Cannot relay row ${id} of table ${table.name} to queue ${queue}: ${reason}`;
+    const message = `Cannot relay row ${id} of table ${table.name} to queue ${queue}: ${reason}. ` +
+      "Correct the row and set its column error to NULL, or delete the row";
     const error = new TrilogError("invalid_argument", message, { cause: asError(failure) });
     this.options.report(error, { id, queue });
   }

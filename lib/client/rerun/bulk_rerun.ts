@@ -102,7 +102,8 @@ export async function prepareRerun(
     const reason = `the ${filter.text === "" ? "text" : "id prefix"} is empty`;
     throw new TrilogError(
       "invalid_argument",
-      `Cannot run jobs again: ${reason}. Omit the condition`,
+      `Cannot run jobs again: ${reason}, so it would match every job. Give it a value, or omit it ` +
+        "if the other conditions are enough",
     );
   }
   const { topics } = await describeForRerun(client, group);

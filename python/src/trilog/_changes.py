@@ -104,7 +104,7 @@ def _report(queue: str, kind: Any, change: _Change | None, action: str, is_stric
         return
     if is_strict and not change.is_equal:
         raise invalid(action, f"the value{change.path} {change.reason}")
-    advice = "Pass strict_values=True to client.queue to refuse such values"
+    advice = "Declare the queue with strict_values=True to refuse such values"
     _warn_once(queue, kind, change, action, "It is sent anyway" if change.is_equal else advice)
 
 

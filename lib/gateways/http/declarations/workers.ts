@@ -186,7 +186,7 @@ const abandoned = {
 const stepsEnded = {
   steps_ended: optional(
     flag,
-    "Whether every step of this run has failed or has been stored. See `interrupted_after` of a job.",
+    "Whether every step of this run has been stored, or has failed without an effect. See `interrupted_after` of a job.",
   ),
 };
 const mismatch = {

@@ -174,7 +174,10 @@ class Mover:
         reason = "".join(one if one.isprintable() else repr(one)[1:-1] for one in str(error))
         action = "mark an invalid row of"
         if self._database.run(action, lambda table: table.mark_invalid(row.id, reason)):
-            text = "Cannot relay row %s of table %s to queue %s: %s"
+            text = (
+                "Cannot relay row %s of table %s to queue %s: %s. "
+                "Correct the row and set its column error to NULL, or delete the row"
+            )
             log.error(text, row.id, self._database.table, self._queue.name, reason)
 
 
