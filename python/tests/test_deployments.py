@@ -101,3 +101,11 @@ def test_a_rollback_restores_the_settings_of_a_complete_declaration(client, name
     deploy(ordered=True, reset_omitted=True)
     eventually(lambda: "has reset an omitted setting: fair turns for each key" in caplog.text)
     assert "has reset an omitted setting: timeout 5s" in caplog.text
+
+
+def test_a_reset_gives_each_kind_of_queue_its_own_default_timeout(client, name):
+    for declare, default in ((client.workflow, 3600), (client.queue, 0)):
+        queue = declare(f"{name}-{default}", timeout=5)
+        queue.add(1)
+        queue.configure(reset_omitted=True)
+        assert (queue.describe()["settings"]["timeout_seconds"] or 0) == default

@@ -88,7 +88,12 @@ function changingFlag(flags: Flags, removing: RemovingFlag): string | undefined 
   );
 }
 
-async function currentSettings(group: JobGroup): Promise<Current> {
+/** Returns whether a group exists and is a workflow. */
+export async function isStoredWorkflow(group: JobGroup): Promise<boolean> {
+  return (await currentSettings(group)).workflow ?? false;
+}
+
+async function currentSettings(group: JobGroup): Promise<Current & { workflow?: boolean }> {
   try {
     return (await group.describe()).settings;
   } catch (thrown) {

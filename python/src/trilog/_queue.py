@@ -324,6 +324,9 @@ class BaseQueue(Generic[Input, Output]):
         fields = {**fields_of(settings, Settings), "topics": [definition.topic]}
         if definition.start:
             fields["start"] = definition.start
+        # A reset gives a workflow its own default timeout only if the request names it as one.
+        if definition.is_workflow and fields.get("reset_omitted"):
+            fields.setdefault("workflow", True)
         self._log_warnings((yield from self._manage("PUT", fields=fields)))
 
     def _log_warnings(self, response: Fields) -> None:

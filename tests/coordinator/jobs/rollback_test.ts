@@ -3,6 +3,9 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { THIRD_LEVEL } from "../../../lib/base/levels.ts";
 import { QUEUE_SETTINGS } from "../../../lib/client/queues/base_queue.ts";
+import { command as groupCommand } from "../../../cmd/group.ts";
+import { parseCommand, resolveCommand } from "../../../lib/terminal/parse.ts";
+import { FakeTerminal } from "../../terminal/fake_terminal.ts";
 import { World } from "../../support/backup_world.ts";
 import { RestWorld } from "../../gateways/http/rest_world.ts";
 
@@ -119,3 +122,28 @@ Deno.test("the HTTP API resets omitted settings, and lists them", () =>
     const response = await put({ ordered: true, reset_omitted: true });
     assertEquals([response.settings, response.omitted_settings], [settings, ["debounce 1s"]]);
   }));
+
+Deno.test("every way to reset a queue gives it the settings that its starting worker would", async () => {
+  const world = await World.start(1, ONE_SERVER);
+  const { client, cluster: { deployment, program } } = world;
+  const byCommand = (queue) => {
+    const environment = { TRILOG_BOOTSTRAP: deployment.peers[0].address };
+    const terminal = new FakeTerminal({ environment });
+    const { command, words } = resolveCommand(groupCommand, ["set", queue.name, "--reset-omitted"]);
+    const parsed = parseCommand(command, words, (name) => terminal.environment(name));
+    const { clock, random, sockets } = program;
+    const runtime = { clock, random, sockets, newRequestId: client.newRequestId };
+    return command.run({ ...parsed, flags: { ...parsed.flags, runtime }, terminal });
+  };
+  const byLibrary = (queue) => queue.configure({ resetOmitted: true });
+  for (const workflow of [true, false]) {
+    for (const reset of [byCommand, byLibrary]) {
+      const queue = client.queue(`${reset.name}-${workflow}`, { workflow });
+      await deploy(world, { workflow }, queue.name);
+      const { settings } = await world.settle(queue.describe());
+      await world.settle(queue.configure({ timeoutMs: 5_000, retries: 1 }));
+      await world.settle(reset(queue));
+      assertEquals((await world.settle(queue.describe())).settings, settings, queue.name);
+    }
+  }
+});
