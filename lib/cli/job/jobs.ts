@@ -323,7 +323,7 @@ function changeJobs(
     const warnings = await warningsInQueueTerms(client, group, received);
     const { count: jobs, freedIds, reported, cancelling, cleanedUp } = result;
     if (jobs + freedIds + reported === 0 && reference !== null) {
-      throw await unchangedError(client, action, group, reference, cleanedUp > 0);
+      throw await unchangedError(client, action, group, reference, cleanedUp > 0, options);
     }
     const object = {
       group,
@@ -372,22 +372,28 @@ async function unchangedError(
   group: string,
   reference: JobReference,
   isCleanedUp: boolean,
+  { freeFinishedId }: JobCancelOptions,
 ): Promise<TrilogError> {
   const job = await client.jobs(group).reading(optionalJsonText).get(reference);
-  if (job === null) return noSuchJob(action, group, reference);
+  if (job === null) return noSuchJob(action, group, reference, freeFinishedId);
   const reason = isCleanedUp
     ? CLEANED_UP_REASON
     : `it is ${job.state}, and only dead, delayed and suspended jobs can be retried`;
   return new TrilogError("invalid_argument", `Cannot ${action} job ${job.address}: ${reason}`);
 }
 
-function noSuchJob(action: string, group: string, job: JobReference): TrilogError {
+function noSuchJob(
+  action: string,
+  group: string,
+  job: JobReference,
+  freesFinishedId = false,
+): TrilogError {
   const [name, hint] = typeof job === "string"
     ? [job, "it is finished or does not exist"]
     : [visible(job.id), "it is finished or does not exist, or its id has expired"];
   const advice = action === "retry"
     ? ". To run a finished job again, use trilog job rerun"
-    : action === "cancel" && typeof job !== "string"
+    : action === "cancel" && typeof job !== "string" && !freesFinishedId
     ? ". The id of a finished job stays in use, unless you add --free-finished-id"
     : "";
   const message = sentence`Cannot ${action} job ${name} of ${groupNoun(group)}: ${hint}${advice}`;
