@@ -66,7 +66,10 @@ export function salvageLines(status: PartitionStatus, survivor: SalvagedSurvivor
   const { broker, salvage } = survivor;
   const { lostOffsets, isCut, droppedEntries, endOffset, lastIndex } = salvage;
   if (!hasLosses(salvage)) return [`the replica on ${broker} is damaged, but no entry is corrupt`];
-  const heading = `the log on ${broker} is corrupt, and only a part of it can be salvaged:`;
+  // A new, empty replica cannot be told from one that has lost its whole log.
+  const heading = lastIndex === 0 && droppedEntries === 0
+    ? `the log on ${broker} is empty or entirely corrupt:`
+    : `the log on ${broker} is corrupt, and only a part of it can be salvaged:`;
   // The offsets of chunks mean nothing to an operator.
   if (isValuePartition(status)) {
     const extent = isCut && lastIndex === 0 ? "all" : "some";
