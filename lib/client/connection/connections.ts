@@ -95,7 +95,8 @@ export function createConnections(client: ConnectionOwner, options: ClientOption
   });
 }
 
-function credentialOf({ user, password = "", token = "", credential }: ClientOptions): Credential {
+function credentialOf({ user, password = "", token, credential }: ClientOptions): Credential {
   if (user !== undefined) return userCredential(user, password);
-  return credential ?? tokenCredential(token);
+  // A program often passes the whole text of a token file, which ends with a line break.
+  return credential ?? tokenCredential(token?.trim() ?? "");
 }

@@ -102,7 +102,8 @@ export class StoreClient {
     if (isApplication) {
       warnAboutUnknownFields("the options of StoreClient", options, OPTIONS);
     }
-    const { name = "client", token = "", tlsCa } = options;
+    const { name = "client", tlsCa } = options;
+    const token = options.token?.trim() ?? "";
     this.clock = options.clock ?? systemClock;
     this.random = options.random ?? systemRandom;
     this.newRequestId = options.newRequestId ?? randomIdentity;

@@ -7,6 +7,7 @@ import { assert, assertEquals } from "@std/assert";
 import { sleep } from "../../../lib/base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../../lib/base/errors.ts";
 import { THIRD_LEVEL } from "../../../lib/base/levels.ts";
+import { Client } from "../../../lib/client/client.ts";
 import { MIN_ITERATIONS } from "../../../lib/consensus/net/handshake/credentials.ts";
 import { clientToken } from "../../../lib/consensus/net/handshake/keys.ts";
 import { verifiersOf } from "../../../lib/consensus/net/handshake/scram.ts";
@@ -217,3 +218,17 @@ Deno.test("no choice of request ids keeps the deletion of a group out of the aud
 async function auditOf(cluster: SecuredCluster) {
   return (await cluster.root.ask(protocol.auditMethod, { consistency: "linearizable" })).entries;
 }
+
+Deno.test("the option token may be the whole text of a token file", () =>
+  SecuredCluster.run(async ({ address, program: { clock, random, sockets } }) => {
+    const outcomeWith = async (token) => {
+      const client = Client.unconnected({ bootstrap: [address], clock, random, sockets, token });
+      const outcome = await outcomeOf(client.createTopic(`t${token.length}`));
+      client.close();
+      return outcome;
+    };
+    for (const [before, after] of [["", ""], ["", "\n"], ["\uFEFF", "\r\n"]]) {
+      assertEquals(await outcomeWith(before + clientToken("") + after), "done");
+    }
+    assertEquals(await outcomeWith("wrong\n"), "unauthorized");
+  }));
