@@ -12,7 +12,8 @@ export const command = defineCommand({
   details: "For a manager, atm, kv or library node that has lost its majority:\n" +
     "This is a last resort, and it can lose data. The node must be stopped, and no\n" +
     "other node of its cluster may ever be started again. Choose the node with the\n" +
-    "most recent log (the highest term, then the highest index). It becomes a\n" +
+    "most recent log: compare the terms of the last entries first, and then their\n" +
+    'indexes, as in "its log ends at index 33 of term 2". That node becomes a\n' +
     "single-node cluster with all of its own data, and entries that only the other\n" +
     "nodes had are lost. Afterwards, add new nodes with empty data directories. The\n" +
     "old files are kept in the directory set-aside-NUMBER.\n" +
