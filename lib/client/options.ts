@@ -110,3 +110,11 @@ export function invalidOption(name: string, value: unknown, expected: string): T
     `Cannot use option ${name}: ${JSON.stringify(value) ?? typeof value} is not ${expected}`,
   );
 }
+
+/**
+ * Returns the text of the option `token`. A program often passes the whole content of a token file,
+ * which ends with a line break, and which JavaScript may have read as a `Buffer`.
+ */
+export function tokenOption(token: string | undefined): string {
+  return String(token ?? "").trim();
+}

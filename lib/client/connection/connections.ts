@@ -20,6 +20,7 @@ import {
 import type { RpcClient } from "../../consensus/net/rpc_client.ts";
 import { TlsSockets } from "../../consensus/net/tls/tls.ts";
 import type { ClientOptions } from "../client_options.ts";
+import { tokenOption } from "../options.ts";
 import { publicAddressOf } from "./public_addresses.ts";
 
 interface ConnectionOwner {
@@ -97,6 +98,5 @@ export function createConnections(client: ConnectionOwner, options: ClientOption
 
 function credentialOf({ user, password = "", token, credential }: ClientOptions): Credential {
   if (user !== undefined) return userCredential(user, password);
-  // A program often passes the whole text of a token file, which ends with a line break.
-  return credential ?? tokenCredential(token?.trim() ?? "");
+  return credential ?? tokenCredential(tokenOption(token));
 }

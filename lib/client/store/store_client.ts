@@ -18,7 +18,7 @@ import type { KeyValueStore, KvRequestOptions } from "./kv_types.ts";
 import { rejectForApplication } from "../application_wording.ts";
 import type { Lock, LockHolder, LockOptions, WatchLockOptions } from "./lock_types.ts";
 import { Locks } from "./locks.ts";
-import { addressesOption } from "../options.ts";
+import { addressesOption, tokenOption } from "../options.ts";
 import { type FieldNames, warnAboutUnknownFields } from "../warnings.ts";
 
 /** Options for connecting to the nodes of `trilog kv`. Only `nodes` is required. */
@@ -103,7 +103,7 @@ export class StoreClient {
       warnAboutUnknownFields("the options of StoreClient", options, OPTIONS);
     }
     const { name = "client", tlsCa } = options;
-    const token = options.token?.trim() ?? "";
+    const token = tokenOption(options.token);
     this.clock = options.clock ?? systemClock;
     this.random = options.random ?? systemRandom;
     this.newRequestId = options.newRequestId ?? randomIdentity;

@@ -4,6 +4,7 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
+import { Buffer } from "node:buffer";
 import { sleep } from "../../../lib/base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../../lib/base/errors.ts";
 import { THIRD_LEVEL } from "../../../lib/base/levels.ts";
@@ -228,7 +229,9 @@ Deno.test("the option token may be the whole text of a token file", () =>
       return outcome;
     };
     for (const [before, after] of [["", ""], ["", "\n"], ["\uFEFF", "\r\n"]]) {
-      assertEquals(await outcomeWith(before + clientToken("") + after), "done");
+      const text = before + clientToken("") + after;
+      assertEquals(await outcomeWith(text), "done");
+      assertEquals(await outcomeWith(Buffer.from(`${text}    `)), "done");
     }
     assertEquals(await outcomeWith("wrong\n"), "unauthorized");
   }));
