@@ -101,8 +101,8 @@ export class UnreportedOutcomeError extends TrilogError {
   }
 }
 
-/** Returns the warning for a job whose outcome was not reported before its client was closed. */
+/** Returns the warning for a job whose outcome was not confirmed before its client was closed. */
 export function closedBeforeReportWarning(address: string): string {
-  return `Cannot report the outcome of job ${address}: its client was closed. The job may run ` +
-    "again. Await worker.stop() before you call client.close()";
+  return `Cannot confirm the outcome of job ${address}: its client was closed. If the report has not ` +
+    "reached the server, the job runs again. Await worker.stop() before you call client.close()";
 }
