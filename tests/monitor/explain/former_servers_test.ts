@@ -52,9 +52,24 @@ Deno.test("after a recovery, no finding advises starting a lost server as it is"
   for (const live of [["s4"], ["s4", "s5"]]) {
     const status = recovered(live);
     assertNotMatch(adviceIn(status), plainStart);
-    assertMatch(outageOf(evidenceOf(status)).text, /only without its old manager\/ directory/);
+    assertMatch(outageOf(evidenceOf(status)).text, /only without the old manager\/ directory/);
     assertMatch(adviceIn({ ...status, version: 110 }), plainStart);
   }
+});
+
+Deno.test("after a recovery, a member that was merely stopped is started as it is", () => {
+  const ids = ["r-s1", "r-s4", "r-s5"];
+  const status = cluster({
+    ...recovered(["s4"]),
+    managers: ["s4", "s5", "s6"].map((id, at) =>
+      manager(id, { address: `${id}:1`, replicaId: `m-${id}`, role: at ? "follower" : "leader" })
+    ),
+    brokers: ["s1", "s4", "s5", "s6"].map((id) =>
+      broker(id, { address: `${id}:1`, alive: ["s4", "s6"].includes(id) })
+    ),
+    partitions: [partition({ replicas: ids, voters: ids, leader: "r-s4" })],
+  });
+  assertMatch(outageOf(evidenceOf(status)).text, /Starting s5 is enough$/);
 });
 
 Deno.test("a survivor that has kept its old manager is told to move it away", () => {

@@ -258,6 +258,10 @@ function reasonOf(causes: Outage["causes"]): string {
   }));
 }
 
+function lacksRestorableMajority({ majorityShortfall, restorable }: StoppedPartition): boolean {
+  return restorable.length < majorityShortfall;
+}
+
 /** Describes the smallest action that lets all stopped partitions accept writes again. */
 function remedyFor(
   stopped: readonly StoppedPartition[],
@@ -267,14 +271,22 @@ function remedyFor(
   if (stopped.every(({ isOnlyReplicaDamaged }) => isOnlyReplicaDamaged)) {
     return "There is no other replica, but the intact data can be salvaged";
   }
-  if (stopped.some(({ majorityShortfall, restorable }) => restorable.length < majorityShortfall)) {
+  if (stopped.some(lacksRestorableMajority)) {
     return "The surviving data can be recovered";
   }
   const names = [...new Set(stopped.flatMap(({ restorable }) => restorable))].sort();
   // A server must not simply be started if `trilog recover` has left its manager out.
-  if (names.some((name) => formerServerOf(name, evidence) !== null)) {
-    return "After `trilog recover`, a missing server may return only without its old manager/ " +
-      "directory. If its data is lost, `trilog cluster recover` continues with the surviving data";
+  const former = names.filter((name) => formerServerOf(name, evidence) !== null);
+  if (former.length > 0) {
+    const withoutFormer = stopped.map((partition) => ({
+      ...partition,
+      restorable: partition.restorable.filter((name) => !former.includes(name)),
+    }));
+    if (!withoutFormer.some(lacksRestorableMajority)) {
+      return remedyFor(withoutFormer, causes, evidence);
+    }
+    return `After \`trilog recover\`, ${listed(former)} may return only without the old manager/ ` +
+      "directory. If the data is lost, `trilog cluster recover` continues with the surviving data";
   }
   // Find the smallest number n for which bringing back any n of these brokers gives every partition
   // a majority.
