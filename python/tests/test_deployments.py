@@ -103,9 +103,22 @@ def test_a_rollback_restores_the_settings_of_a_complete_declaration(client, name
     assert "has reset an omitted setting: timeout 5s" in caplog.text
 
 
-def test_a_reset_gives_each_kind_of_queue_its_own_default_timeout(client, name):
-    for declare, default in ((client.workflow, 3600), (client.queue, 0)):
-        queue = declare(f"{name}-{default}", timeout=5)
-        queue.add(1)
-        queue.configure(reset_omitted=True)
-        assert (queue.describe()["settings"]["timeout_seconds"] or 0) == default
+@pytest.mark.parametrize("declared", ["workflow", "queue"])
+@pytest.mark.parametrize(
+    ("stored", "changes", "expected"),
+    [
+        ("workflow", {}, (True, 3600)),
+        ("workflow", {"timeout": 7}, (True, 7)),
+        ("workflow", {"steps": False}, (False, 0)),
+        ("workflow", {"workflow": False}, (False, 0)),
+        ("queue", {}, (False, 0)),
+    ],
+)
+def test_a_reset_takes_its_default_timeout_from_the_stored_kind_of_queue(
+    client, name, declared, stored, changes, expected
+):
+    getattr(client, stored)(name, timeout=5).add(1)
+    queue = getattr(client, declared)(name)
+    queue.configure(reset_omitted=True, **changes)
+    settings = queue.describe()["settings"]
+    assert (bool(settings.get("workflow")), settings["timeout_seconds"] or 0) == expected

@@ -150,9 +150,11 @@ def test_an_error_of_add_many_locates_the_job_in_the_whole_list(client, name, at
 def test_a_change_without_a_condition_offers_only_conditions_that_exist(client, name):
     queue = client.queue(name)
     queue.add(1)
-    for change in (queue.cancel, queue.retry):
-        with pytest.raises(trilog.TrilogError, match=r"give address, id, state, error or key$"):
-            change()
+    for options in ({}, {"force": True}, {"free_id": True}):
+        with pytest.raises(trilog.TrilogError, match=r"one of address, id, state, error, key$"):
+            queue.cancel(**options)
+    with pytest.raises(trilog.TrilogError, match=r"error, key, since, until, ended_since"):
+        queue.retry()
 
 
 def test_errors_name_the_queue(client, name):

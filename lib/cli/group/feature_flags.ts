@@ -88,12 +88,7 @@ function changingFlag(flags: Flags, removing: RemovingFlag): string | undefined 
   );
 }
 
-/** Returns whether a group exists and is a workflow. */
-export async function isStoredWorkflow(group: JobGroup): Promise<boolean> {
-  return (await currentSettings(group)).workflow ?? false;
-}
-
-async function currentSettings(group: JobGroup): Promise<Current & { workflow?: boolean }> {
+async function currentSettings(group: JobGroup): Promise<Current> {
   try {
     return (await group.describe()).settings;
   } catch (thrown) {

@@ -7,12 +7,7 @@ import type { FlagValues } from "../../terminal/flags.ts";
 import { printError, printResult } from "../../terminal/terminal.ts";
 import { backoffOf } from "../shared/backoff_flag.ts";
 import { withGroupClient } from "../job/group_client.ts";
-import {
-  featureFlags,
-  featureOptionsOf,
-  isStoredWorkflow,
-  requireNoFeatureConflict,
-} from "./feature_flags.ts";
+import { featureFlags, featureOptionsOf, requireNoFeatureConflict } from "./feature_flags.ts";
 import { concurrencyOf, conflict, rateOf } from "./setting_values.ts";
 import { settingsLines } from "./work_view.ts";
 import { lookUpQueueKind } from "../../client/queues/queue_lookup.ts";
@@ -87,12 +82,9 @@ export function setGroup(
   const options = optionsOf(flags);
   requireNoFeatureConflict(flags);
   return withGroupClient(flags, group, async (client) => {
-    // A reset gives a workflow its own default timeout only if the request names it as one.
-    const workflow = options.workflow ??
-      (flags.resetOmitted && await isStoredWorkflow(client.jobs(group)) || undefined);
     const { created, omitted } = await client.jobs(group).register(
-      { ...options, workflow, ...await featureOptionsOf(flags, client.jobs(group)) },
-      { ifMissing: false, defaultKeepResultsMs: 0 },
+      { ...options, ...await featureOptionsOf(flags, client.jobs(group)) },
+      { ifMissing: false, defaultKeepResultsMs: 0, isByOperator: true },
       (warning) => printError(output.terminal, `warning: ${warning}`),
     );
     const { topics, settings, isPaused } = await client.jobs(group).describe();

@@ -82,7 +82,7 @@ import type {
 import { publicPageOf, searchJobs } from "../search/job_search.ts";
 import type { JobSearchOptions, JobSearchPage } from "../search/search_types.ts";
 import { KeySelection, UNSCANNED_REASON } from "./key_selection.ts";
-import { omittedSettings, withResets } from "./omitted_settings.ts";
+import { omittedSettings, withResets, withStoredKind } from "./omitted_settings.ts";
 import { deleteWork } from "./work_group_deletion.ts";
 import { integerOption, nameOption } from "../options.ts";
 
@@ -279,22 +279,31 @@ export class JobGroup {
    * missing topics of a history are created.
    */
   async configure(options: JobGroupOptions): Promise<boolean> {
-    return (await this.register(options, { ifMissing: false, defaultKeepResultsMs: 0 })).created;
+    const mode = { ifMissing: false, defaultKeepResultsMs: 0, isByOperator: true };
+    return (await this.register(options, mode)).created;
   }
 
   /** @internal */
   async register(
     options: JobGroupOptions,
-    creation: { readonly ifMissing: boolean; readonly defaultKeepResultsMs: number },
+    { isByOperator = false, ...creation }: {
+      readonly ifMissing: boolean;
+      readonly defaultKeepResultsMs: number;
+      readonly isByOperator?: boolean;
+    },
     onWarning?: (warning: string) => void,
   ): Promise<{ readonly created: boolean; readonly omitted: string[] }> {
     const { client, group } = this;
     // Invalid options are refused without waiting for the cluster.
     settingsRequestOf(group, options);
     const { exists, settings } = await this.lookUp();
+    const declared = isByOperator ? withStoredKind(options, settings) : options;
     const request = {
       group,
-      ...settingsRequestOf(group, withResets(options, settings)),
+      ...settingsRequestOf(group, {
+        ...withResets(declared, settings),
+        workflow: options.workflow,
+      }),
       ...creation,
     };
     const send = (limits: typeof request.limits) =>
@@ -306,7 +315,7 @@ export class JobGroup {
       if (!isUnsupportedVersion(thrown)) throw thrown;
       return send(limitsForEarlierServers(request.limits));
     });
-    return { created: !exists, omitted: omittedSettings(options, settings) };
+    return { created: !exists, omitted: omittedSettings(declared, settings) };
   }
 
   /** Stops the delivery of jobs. Running jobs continue, and new jobs can still be enqueued. */

@@ -23,6 +23,18 @@ export function withResets(
 }
 
 /**
+ * Returns the options from which an operator's reset takes its defaults. A worker declares whether its
+ * queue is a workflow, whereas an operator usually leaves that as it is stored.
+ */
+export function withStoredKind(
+  options: JobGroupOptions,
+  current: WorkSettings | null,
+): JobGroupOptions {
+  const staysWorkflow = options.steps !== false && (current?.workflow ?? false);
+  return { ...options, workflow: options.workflow ?? staysWorkflow };
+}
+
+/**
  * Describes each omitted setting that differs from its default, such as `timeout 5s`. A workflow has
  * a default timeout, and may replace the lack of one without a word.
  */

@@ -282,10 +282,7 @@ export class BaseQueue<
     requireKnownOptions(settings, QUEUE_SETTINGS);
     // The call creates the group if it has been deleted meanwhile.
     const { topic, source } = this.setup;
-    // A reset gives a workflow its own default timeout only if the request names it as one.
-    const workflow = settings.workflow ??
-      (settings.resetOmitted && this.options.workflow || undefined);
-    const options = { ...settings, workflow, topics: [topic], from: source?.from };
+    const options = { ...settings, topics: [topic], from: source?.from };
     await this.withGroup((group) => group.configure(options));
   }
 

@@ -36,6 +36,7 @@ from ._schedules import AsyncSchedules, Schedules
 from ._search import SearchFilter, SearchPage, filter_fields, page_of, search_request
 from ._sentences import sentence
 from ._transport import Transport
+from ._workflow import HOUR_SECONDS
 
 log = logging.getLogger("trilog")
 
@@ -289,8 +290,9 @@ class BaseQueue(Generic[Input, Output]):
         else:
             fields = {**filter_fields(selection, RetrySelection), **switches(**options)}
         # The server's own refusal would offer the condition `topic`, which a queue does not take.
-        if not selection:
-            raise invalid(f"{action} jobs", "give address, id, state, error or key")
+        conditions = (Selection if action == "cancel" else RetrySelection).__annotations__
+        if conditions.keys().isdisjoint(selection):
+            raise invalid(f"{action} jobs", f"give at least one of {', '.join(conditions)}")
         request = change("POST", path, fields, _BULK_TIMEOUT)
         try:
             response = yield from self._definition.send(request, has_address="address" in fields)
@@ -324,10 +326,21 @@ class BaseQueue(Generic[Input, Output]):
         fields = {**fields_of(settings, Settings), "topics": [definition.topic]}
         if definition.start:
             fields["start"] = definition.start
-        # A reset gives a workflow its own default timeout only if the request names it as one.
-        if definition.is_workflow and fields.get("reset_omitted"):
-            fields.setdefault("workflow", True)
+        # The server takes the default timeout of a reset from the request's kind of queue.
+        if fields.get("reset_omitted") and (yield from self._stays_workflow(fields)):
+            fields.setdefault("timeout_seconds", HOUR_SECONDS)
         self._log_warnings((yield from self._manage("PUT", fields=fields)))
+
+    def _stays_workflow(self, changes: Fields) -> Operation[bool]:
+        if changes.get("workflow") is False or changes.get("steps") is False:
+            return False
+        try:
+            return bool((yield from self._manage("GET"))["settings"].get("workflow"))
+        except TrilogError as error:
+            # The change that follows creates the group, or names the permission that it needs.
+            if error.code not in ("no_such_group", "not_authorized"):
+                raise
+            return False
 
     def _log_warnings(self, response: Fields) -> None:
         for warning in response.get("warnings", []):

@@ -136,8 +136,11 @@ Deno.test("every way to reset a queue gives it the settings that its starting wo
     return command.run({ ...parsed, flags: { ...parsed.flags, runtime }, terminal });
   };
   const byLibrary = (queue) => queue.configure({ resetOmitted: true });
+  const byGroup = ({ name }) => client.jobs(name).configure({ resetOmitted: true });
+  const byPlainQueue = ({ name }) => byLibrary(client.queue(name));
+  const byWorkflow = ({ name }) => byLibrary(client.workflow(name));
   for (const workflow of [true, false]) {
-    for (const reset of [byCommand, byLibrary]) {
+    for (const reset of [byCommand, byLibrary, byGroup, byPlainQueue, byWorkflow]) {
       const queue = client.queue(`${reset.name}-${workflow}`, { workflow });
       await deploy(world, { workflow }, queue.name);
       const { settings } = await world.settle(queue.describe());
@@ -146,4 +149,13 @@ Deno.test("every way to reset a queue gives it the settings that its starting wo
       assertEquals((await world.settle(queue.describe())).settings, settings, queue.name);
     }
   }
+});
+
+Deno.test("a reset that switches the steps of a workflow off leaves a plain queue", async () => {
+  const world = await World.start(1, ONE_SERVER);
+  const queue = world.client.workflow("orders");
+  await deploy(world, { workflow: true }, queue.name);
+  await world.settle(queue.configure({ resetOmitted: true, steps: false }));
+  const { workflow, steps, timeoutMs } = (await world.settle(queue.describe())).settings;
+  assertEquals([Boolean(workflow), steps, timeoutMs], [false, false, 0]);
 });
