@@ -29,7 +29,7 @@ export async function findRoute(
     throw noSuchPartition(topic, partition, partitions.length);
   }
   client.link.metadata.requestRefresh();
-  const reason = "none of its brokers is in the cluster at the moment";
+  const reason = "none of its brokers is in the cluster at the moment. Run trilog explain";
   const label = partitionNoun(`${topic}/${partition}`);
   throw new TrilogError("unavailable", sentence`Cannot use ${label}: ${reason}`);
 }

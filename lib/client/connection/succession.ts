@@ -68,7 +68,8 @@ export class Succession {
     if (verdict === "restored") return new ClusterRestoredError();
     if (verdict === "foreign" || failure.code !== "wrong_cluster") return failure;
     const reason =
-      "another cluster runs at its addresses, which is still starting or awaits a restore";
+      "another cluster runs at its addresses, which is still starting or awaits a restore. " +
+      "Try again when that has finished";
     return new TrilogError("unavailable", `Cannot reach the cluster of this client: ${reason}`);
   }
 

@@ -541,7 +541,9 @@ export async function warnAboutMissingErrors(
   const [were, their] = count === 1 ? ["was", "its"] : ["were", "their"];
   onWarning(
     `${counted(count, "failed job")} may match but ${were} not ${verb}, because some or all of ` +
-      `${their} errors are not stored`,
+      `${their} errors are not stored. To include ${
+        count === 1 ? "it" : "them"
+      }, omit the filter by error`,
   );
 }
 

@@ -172,7 +172,7 @@ function stopwatch(clock: Clock): () => number {
 function requireRecentRead(ageMs: number): void {
   if (ageMs <= MAX_READ_AGE_MS) return;
   const reason = `they were read more than ${MAX_READ_AGE_MS / 1_000} seconds ago, so another ` +
-    "relay may have sent them meanwhile";
+    "relay may have sent them meanwhile. This relay reads the table again, and loses no row";
   throw new TrilogError("unavailable", `Cannot send the rows: ${reason}`);
 }
 

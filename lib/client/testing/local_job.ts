@@ -117,7 +117,8 @@ export class LocalJob {
       this.attempt += 1;
     }
     const reason = `it has not ended after ${groupedNumber(MAX_DELIVERIES)} runs of its handler`;
-    throw new TrilogError("invalid_argument", `Cannot run the job: ${reason}`);
+    const advice = "Check whether the handler waits, restarts or fails in an endless loop";
+    throw new TrilogError("invalid_argument", `Cannot run the job: ${reason}. ${advice}`);
   }
 
   private async die(): Promise<Summary> {

@@ -333,7 +333,10 @@ class Step:
         self._send_at_end(topic, value, if_dead, options)
 
     def _other_process_error(self) -> TrilogError:
-        reason = "only the process that runs the step can send its messages"
+        reason = (
+            "only the process that runs the step can send its messages. Return the value from the "
+            "other process, and send it in the step's own function"
+        )
         return invalid(f"send a message in step {self.name!r}", reason)
 
     def __reduce__(self) -> tuple[Any, ...]:

@@ -53,8 +53,9 @@ export function oldManagerFinding(
       `\`trilog recover\`; ${impact}`,
     fact: "the server answers with its old broker, and with a manager that is no longer a member",
     ageMs: contacts.get(id)?.ageMs ?? ageMs,
-    advice: `Stop the server, ${OLD_MANAGER_REMEDY}. Do that before \`trilog cluster recover\`, ` +
-      "because its replicas may have messages that the others lack",
+    advice: `Stop the server, ${OLD_MANAGER_REMEDY}. Do that before you recover any ` +
+      "partition with `trilog cluster recover`, because this server's replicas may have messages " +
+      "that the others lack",
     command: null,
   };
 }

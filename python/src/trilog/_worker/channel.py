@@ -31,7 +31,10 @@ class Channel:
         if os.getpid() != self._owner:
             if not self._has_warned:
                 self._has_warned = True
-                log.warning("Cannot report progress or an outcome from a forked process")
+                log.warning(
+                    "Cannot report progress or an outcome from a forked process: only the "
+                    "handler's own process can report them. Pass the values back to that process"
+                )
             return
         self._unsent.append(encode(message))
         # A finalizer or a signal handler may log while its own thread holds the lock. A log line

@@ -152,7 +152,10 @@ class Host:
             if not is_unconfirmed and all(one.is_idle for one in all_hooks):
                 return True
             if now >= limit:
-                log.warning("The worker stops before on_error or on_dead has returned")
+                log.warning(
+                    "The worker stops before on_error or on_dead has returned, so that hook may "
+                    "not finish its work. Keep these hooks short"
+                )
             return now >= limit
 
         grace_end = began + self.grace_seconds

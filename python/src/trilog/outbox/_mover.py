@@ -153,7 +153,8 @@ class Mover:
         if is_obsolete():
             reason = (
                 f"they were read more than {MAX_READ_AGE_SECONDS} seconds ago, so another "
-                "relay may have sent them meanwhile"
+                "relay may have sent them meanwhile. This relay reads the table again, and "
+                "loses no row"
             )
             raise TrilogError("unavailable", f"Cannot send the rows: {reason}")
         path, fields = self._queue.topic_path("messages"), {"messages": messages}

@@ -194,7 +194,7 @@ class Relay:
         except Exception as error:
             pause = _FIRST_BACKOFF_SECONDS * 2.0 ** min(task.failures, 10)
             task.failures += 1
-            text = "The relay has failed for %s, and will try again: %s"
+            text = "The relay has failed for %s, and will try again. No row is lost. The cause: %s"
             log.warning(text, task.subject, error, exc_info=not isinstance(error, TrilogError))
             return max(task.interval_seconds, min(pause, _LONGEST_BACKOFF_SECONDS))
         task.failures = 0

@@ -163,7 +163,10 @@ class LocalJob:
                     self._has_failed_permanently = route == "reject" and not is_repairable
                     return
                 self.attempt += 1
-        reason = f"it has not ended after {_MAX_DELIVERIES:,} runs of its handler"
+        reason = (
+            f"it has not ended after {_MAX_DELIVERIES:,} runs of its handler. Check whether the "
+            "handler waits, restarts or fails in an endless loop"
+        )
         raise invalid("run the job", reason)
 
     def _require_replayable(self) -> Iterator[LocalRun]:
