@@ -163,7 +163,7 @@ def test_a_run_names_the_step_that_keeps_it_from_waiting(order, monkeypatch, cap
 
     def slow(_):
         has_begun.set()
-        eventually(lambda: "blocked for a minute by step 'slow'" in caplog.text)
+        eventually(lambda: "waited a minute for step 'slow'" in caplog.text)
         return 1
 
     def blocking(job):

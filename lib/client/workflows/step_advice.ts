@@ -209,9 +209,7 @@ export class StepAdvice {
       const [name] = runningSteps();
       if (name === undefined) return;
       warn(
-        `Job ${job.address} has been blocked for a minute by step ${
-          visible(name)
-        }, which is still ` +
+        `Job ${job.address} has waited a minute for step ${visible(name)}, which is still ` +
           "running. The job can neither be suspended nor fail until that step ends. If the step " +
           "can hang, give its work a timeout",
       );

@@ -129,7 +129,8 @@ def checked_concurrency(concurrency: int) -> int:
 def checked_exceptions(option: str, given: RetryFor) -> tuple[type[BaseException], ...]:
     classes = tuple(given) if isinstance(given, tuple | list) else (given,)
     if not all(isinstance(one, type) and issubclass(one, BaseException) for one in classes):
-        raise invalid(f"use option {option}", "give a class of exceptions, or a tuple of them")
+        reason = "give an exception class such as ValueError, or a tuple of such classes"
+        raise invalid(f"use option {option}", reason)
     return classes
 
 

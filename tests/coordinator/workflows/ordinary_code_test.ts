@@ -95,7 +95,7 @@ Deno.test("a slow step beside a branch that throws runs once, and the worker say
     const jobs = await queue.addMany([{ data: true }, { data: false }]);
     await Promise.all(jobs.map((job) => job.result({ timeoutMs: 90_000 })));
     assertEquals(runs.toSorted(), ["direct", "returned"]);
-    assertEquals(printed.filter((line) => line.includes("blocked for a minute by step")).length, 2);
+    assertEquals(printed.filter((line) => line.includes("waited a minute for step")).length, 2);
     await worker.stop();
   }));
 

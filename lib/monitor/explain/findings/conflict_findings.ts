@@ -13,11 +13,11 @@ export function explainClusterConflicts({ contacts }: Evidence): Finding[] {
     !hasClusterConflict ? [] : [{
       ...codeAndLevel("cluster_conflict"),
       subject: id,
-      text:
-        `${id} has met a second cluster that claims the same server, and both may acknowledge writes`,
-      fact: `${id} reported this in its metrics, and its log names the other side`,
+      text: `${id} has met a second cluster. Both clusters list the same server as a member, and ` +
+        "both may acknowledge writes",
+      fact: `${id} reported this in its metrics, and its log names the other cluster`,
       ageMs,
-      advice: "Stop the side that you no longer need " +
+      advice: "Stop the cluster that you no longer need " +
         "(see docs/operations/replace-a-disk.md#a-second-cluster)",
       command: null,
     }]

@@ -58,8 +58,8 @@ function largeRecords(report: Report): Statement | null {
       `jobs hold ${roundedSize(deadRecordsBytes)}`,
     advice:
       `A job frees this memory when it finishes. Cancel the ${state} jobs that are no longer ` +
-      "needed, or raise --max-job-records on every broker. If the limit above is lower than " +
-      "that flag, give the brokers more memory instead. To see the jobs",
+      `needed, or raise --max-job-records on every broker. If ${roundedSize(limitBytes)} is less ` +
+      "than the value of that flag, give the brokers more memory instead. To see the jobs",
     args: `job list ${argumentWord(group)} --state ${state}`,
   };
 }
@@ -185,7 +185,7 @@ function droppedMessages({ group, terms, droppedMessages, lastDrop }: Report): S
   return {
     code: "job_messages_dropped",
     text: `Messages from jobs of ${terms.label} were dropped, most recently ` +
-      `${roundedDuration(lastDrop.ageMs)} ago: ${receiver} was deleted`,
+      `${roundedDuration(lastDrop.ageMs)} ago: their destination ${receiver} was deleted`,
     fact: `has dropped ${counted(droppedMessages, "message")}`,
     advice: "If it was deleted by mistake, restore it before a new topic takes its name. Without " +
       `a backup, run \`trilog topic create --until-done ${argumentWord(lastDrop.receiver)}\`, ` +

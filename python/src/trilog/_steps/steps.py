@@ -159,7 +159,7 @@ class Steps:
     def warn_about_slow_step(self) -> None:
         for scope in self.scopes.open_steps()[:1] if self._attempt.end_reason is None else ():
             self._warn(
-                f"has been blocked for a minute by step {scope.step_name!r}, which is still "
+                f"has waited a minute for step {scope.step_name!r}, which is still "
                 "running. The job can neither be suspended nor fail until that step ends. If the "
                 "step can hang, give its work a timeout"
             )

@@ -54,7 +54,10 @@ async def replay_jobs_async(
     """Like `replay_jobs`, with an `async` handler in this event loop."""
     queue = workflow._definition if isinstance(workflow, BaseQueue) else None
     if queue is None or not queue.version:
-        reason = "the first argument is no workflow with a version. Pass version=1 to its workflow"
+        reason = (
+            "the first argument is no workflow with a version. Pass the workflow itself, and "
+            "declare it with version=1"
+        )
         raise invalid("replay jobs", reason)
     if not callable(handler := handler or queue.handler):
         raise invalid("replay jobs", "the workflow has no handler. Declare one, or pass one")
