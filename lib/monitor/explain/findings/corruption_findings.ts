@@ -28,8 +28,8 @@ export function explainCorruption({ contacts, status }: Evidence): Finding[] {
           `The log of ${name} on ${id} has corrupt entries, and no other replica can repair them`,
         fact: `the background scan of ${id} found them, and its log names the file`,
         ageMs,
-        advice: "Check the disk. A partition stops when a client reads these entries, and must " +
-          "then be salvaged (see docs/operations/salvage.md)",
+        advice: "Take a backup before you restart the server, and check the disk. A partition " +
+          "stops when these entries are read, and must then be salvaged (see docs/operations/salvage.md)",
         command: null,
       };
     })

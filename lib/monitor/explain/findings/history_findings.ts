@@ -64,7 +64,8 @@ function stalled({ group, terms, failing }: Report): Statement | null {
       `${roundedDuration(forMs)}${isMissing ? ": the topic does not exist" : ""}`,
     fact: `has last failed with ${code}`,
     advice: isMissing
-      ? `Jobs still run. Remove the ${terms.noun}'s history, or create the topic again`
+      ? `Jobs still run. If the ${terms.noun} needs no history, switch that setting off in its ` +
+        "code, or with `trilog group set --clear-history`. To create the topic again"
       : "Jobs still run, but the history gets a gap after ten minutes. To check the cluster",
     args: isMissing ? `group set ${argumentWord(group)} ${flagWord("history", topic)}` : "explain",
   };

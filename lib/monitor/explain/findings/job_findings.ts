@@ -272,15 +272,15 @@ function lostJobs(
     return {
       ...codeAndLevel("jobs_lost"),
       text: `${loss}, probably in an unclean recovery`,
-      advice: "Add the jobs again (see docs/operations/salvage.md#what-is-kept)",
+      advice: "Add the jobs again (see docs/operations/salvage.md#what-your-application-sees)",
       command: null,
     };
   }
   return {
     ...codeAndLevel("jobs_lost"),
     text: `${loss}: the messages were deleted before the jobs finished`,
-    advice: "Add the lost jobs again. Raise or remove the topic's retention limits, which this " +
-      "command shows",
+    advice: "Raise or remove the topic's retention limits, and then add the lost jobs again. To " +
+      "see the limits",
     command: command(`topic describe ${argumentWord(topic)}`),
   };
 }

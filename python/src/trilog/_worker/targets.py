@@ -39,7 +39,10 @@ def _queues_of(target: str) -> list[BaseQueue[Any, Any]]:
     queue = getattr(module, name, None)
     if isinstance(queue, BaseEvent):
         if not (handled := queue._handled_subscriptions()):
-            reason = "no subscription of it has a handler. Also name the modules that declare them"
+            reason = (
+                "it is an event, and no subscription of it has a handler. Add the modules that "
+                "declare the handlers to the worker's command line"
+            )
             raise invalid(action, reason)
         return handled
     if not isinstance(queue, BaseQueue):

@@ -61,7 +61,8 @@ async def run_job_async(
 
 def _job_of(queue: BaseQueue[Any, Any], data: object, options: RunOptions) -> LocalJob:
     if not isinstance(queue, BaseQueue):
-        raise invalid("run the job", "the first argument is not a queue")
+        reason = "the first argument is not a queue. Pass the queue object, not its name or handler"
+        raise invalid("run the job", reason)
     fields = fields_of(options, RunOptions)
     signals = list(fields.pop("signals", []))
     if not all(isinstance(signal, Signal) for signal in signals):
