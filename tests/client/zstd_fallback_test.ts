@@ -1,8 +1,10 @@
-/** This test reads zstd batches as a client whose runtime has no zstd. */
+/** These tests act as a client whose runtime has no zstd. */
 
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertThrows } from "@std/assert";
 import { textOf } from "../../lib/base/encoding/bytes.ts";
+import { TrilogError } from "../../lib/base/errors.ts";
 import { PartitionReads, recordsFrom } from "../../lib/client/consumer/partition_reads.ts";
+import { compressionOption } from "../../lib/client/producer/producer_options.ts";
 import { VirtualCluster } from "../support/virtual_cluster.ts";
 
 Deno.test("a client without zstd gets every message, and no zstd batch", async () => {
@@ -27,4 +29,10 @@ Deno.test("a client without zstd gets every message, and no zstd batch", async (
     }
     assertEquals(values, sent);
   })());
+});
+
+Deno.test("a client without zstd refuses that compression before it sends anything", () => {
+  assertThrows(() => compressionOption("zstd", false), TrilogError, "Node.js 22.15");
+  assertEquals(compressionOption("gzip", false), "gzip");
+  assertEquals(compressionOption("zstd", true), "zstd");
 });

@@ -5,7 +5,12 @@
 
 import type { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import { type Compression, compressions } from "../../protocol/batch/compression.ts";
+import {
+  type Compression,
+  compressions,
+  HAS_ZSTD,
+  requireZstd,
+} from "../../protocol/batch/compression.ts";
 import type { Acks } from "../../protocol/mod.ts";
 import { choiceOption, durationOption, numberOption } from "../options.ts";
 
@@ -70,10 +75,17 @@ export function producerSettings(options: ProducerOptions): ProducerSettings {
   return {
     lingerMs: durationOption("lingerMs", options.lingerMs ?? 5, 0),
     batchBytes: Math.min(batchBytes, limits.batchBytes),
-    compression: choiceOption("compression", options.compression ?? "none", compressions),
+    compression: compressionOption(options.compression ?? "none"),
     acks: choiceOption("acks", options.acks ?? "quorum", ["quorum", "leader"]),
     deliveryMs: numberOption("deliveryMs", options.deliveryMs ?? 120_000, 1),
     isDeliveryStrict: options.deliveryMs !== undefined,
     bufferBytes: numberOption("bufferBytes", options.bufferBytes ?? 32 * 1024 * 1024, 1),
   };
+}
+
+/** A batch is compressed in a timer, where no caller could catch the lack of a codec. */
+export function compressionOption(given: Compression, hasZstd: boolean = HAS_ZSTD): Compression {
+  const compression = choiceOption("compression", given, compressions);
+  if (compression === "zstd") requireZstd(hasZstd);
+  return compression;
 }

@@ -4,11 +4,12 @@
  * id.
  */
 
-import { type Compression, compressions } from "../../protocol/batch/compression.ts";
+import type { Compression } from "../../protocol/batch/compression.ts";
+import { compressionOption } from "../producer/producer_options.ts";
 import type { TransactionAccess } from "../connection/access.ts";
 import type { Consumer } from "../consumer/consumer.ts";
 import { ConsumerProgress } from "./consumer_progress.ts";
-import { choiceOption, numberOption } from "../options.ts";
+import { numberOption } from "../options.ts";
 import { Partitioner } from "../producer/partitioner.ts";
 import type { Transaction } from "./transaction.ts";
 import { TransactionalProducer, type TransactionSettings } from "./transactional_producer.ts";
@@ -67,7 +68,7 @@ export class Transactions {
   ): Promise<T> {
     const settings = {
       timeoutMs: Math.ceil(numberOption("timeoutMs", timeoutMs, 1)),
-      compression: choiceOption("compression", compression, compressions),
+      compression: compressionOption(compression),
     };
     if (consumer === undefined) return await this.runAs(id, work, { ...settings, progress: null });
     const previous = this.consumers.get(consumer);

@@ -166,8 +166,9 @@ function isOverflow(thrown: unknown): boolean {
  */
 export const HAS_ZSTD = "Deno" in globalThis || "zstdCompressSync" in zlib;
 
-function requireZstd(): void {
-  if (HAS_ZSTD) return;
+/** Throws `invalid_argument` if the runtime has no zstd. */
+export function requireZstd(hasZstd: boolean = HAS_ZSTD): void {
+  if (hasZstd) return;
   const reason = "this runtime has no zstd. Use Node.js 22.15 or later";
   throw new TrilogError("invalid_argument", `Cannot use compression zstd: ${reason}`);
 }
