@@ -606,7 +606,7 @@ function skippedOriginalsWarning(count: number): string {
 function notFreedError(address: string, cause: TrilogError): TrilogError {
   const action = `free the id of job ${address}, which is now finished`;
   const flag = phrase("flag_of_option", " (--free-finished-id in a command)");
-  const advice = sentence`Call cancel({ id }, { freeFinishedId: true })${flag}`;
+  const advice = sentence`To free the id, call cancel({ id }, { freeFinishedId: true })${flag}`;
   const message = sentence`Cannot ${action}: ${sentenceOf(cause)}. ${advice}`;
   return new TrilogError(cause.code, message, { cause });
 }

@@ -101,11 +101,15 @@ function predictLostMajorities(
   const total = status.partitions.filter(isUserPartition).length;
   const labels = stopped.slice(0, MAX_LISTED_PARTITIONS).map(partitionLabel).join(", ");
   const text = `${countedPartitions(stopped, total)} would have no majority and stop: ${labels}` +
-    (stopped.length > MAX_LISTED_PARTITIONS ? ", ..." : "");
+    (stopped.length > MAX_LISTED_PARTITIONS ? " and others" : "");
   const topics = [...new Set(stopped.map(({ topic }) => topic))];
   const others = status.brokers.filter(({ id }) => !names.includes(id));
   const dead = deadServersOf(status).filter((name) => !names.includes(name));
-  const first = dead.length > 0 ? `Bring back ${listNames(dead)} first` : "Stop them one at a time";
+  const first = dead.length > 0
+    ? `Bring back ${listNames(dead)} first`
+    : names.length === 1
+    ? "Stop it only if that outage is acceptable"
+    : "Stop them one at a time";
   const alternative = canTakeReplicas(others.filter(({ alive }) => alive), status)
     ? `, or move replicas of ${listed(topics)} to other brokers first`
     : "";

@@ -61,7 +61,10 @@ def wait_for(
     def fields() -> Fields:
         names = [name] if signals is None else list(signals)
         if isinstance(signals, str) or not names or not all(map(is_name, names)):
-            raise invalid(f"begin wait {name!r}", "its signals are not a list of names")
+            raise invalid(
+                f"begin wait {name!r}",
+                'its signals are not a list of names. Give at least one, as in ["paid"]',
+            )
         if not isinstance(refuse_late, bool):
             raise invalid(f"begin wait {name!r}", "refuse_late is neither True nor False")
         # A server of an earlier release refuses a field that it does not know.
