@@ -90,7 +90,7 @@ async function requireConditions(
   }
   const { state = job.state } = conditions;
   const reason = state === job.state
-    ? "it does not match the filter that was given with it. Correct the filter, or omit it"
+    ? "it does not meet the conditions of the filter that was given with it. Correct or omit them"
     : `it is ${job.state}, and not ${state}`;
   throw new TrilogError("no_such_job", `Cannot run job ${address} again: ${reason}`);
 }

@@ -264,7 +264,8 @@ export class OpenTransaction implements Transaction {
 /** The server knows only that the producer's epoch has ended, which tells a user nothing. */
 export function endedTransactionError(cause: TrilogError): TrilogError {
   const reason = "the transaction took too long, or another program has taken the transactional " +
-    "id. Nothing was committed. Run it again, and raise timeoutMs if it needs more time";
+    "id. Nothing was committed. Run it again, and raise timeoutMs if it needs more time. If it has " +
+    "a consumer, fetch a new batch for that, because the consumer delivers these messages again";
   return new TrilogError("producer_fenced", `Cannot commit transaction: ${reason}`, { cause });
 }
 
