@@ -538,12 +538,10 @@ export async function warnAboutMissingErrors(
     if (toTrilogError(thrown).code !== "unknown_method") throw thrown;
   }
   if (count === 0) return;
-  const [were, their] = count === 1 ? ["was", "its"] : ["were", "their"];
+  const [were, their, them] = count === 1 ? ["was", "its", "it"] : ["were", "their", "them"];
   onWarning(
     `${counted(count, "failed job")} may match but ${were} not ${verb}, because some or all of ` +
-      `${their} errors are not stored. To include ${
-        count === 1 ? "it" : "them"
-      }, omit the filter by error`,
+      `${their} errors are not stored. To include ${them}, omit the filter by error`,
   );
 }
 

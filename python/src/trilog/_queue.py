@@ -328,8 +328,9 @@ class BaseQueue(Generic[Input, Output]):
         if definition.start:
             fields["start"] = definition.start
         # The server takes the default timeout of a reset from the request's kind of queue.
-        if fields.get("reset_omitted") and (yield from self._stays_workflow(fields)):
-            fields.setdefault("timeout_seconds", HOUR_SECONDS)
+        resets_timeout = fields.get("reset_omitted") and "timeout_seconds" not in fields
+        if resets_timeout and (yield from self._stays_workflow(fields)):
+            fields["timeout_seconds"] = HOUR_SECONDS
         self._log_warnings((yield from self._manage("PUT", fields=fields)))
 
     def _stays_workflow(self, changes: Fields) -> Operation[bool]:
