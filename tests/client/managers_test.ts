@@ -1,6 +1,7 @@
 /** These tests check how the client chooses among managers and reports their failures. */
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
+import { HandshakeTimeoutError } from "../../lib/base/async/failures.ts";
 import { sleep } from "../../lib/base/time/clock.ts";
 import { type ErrorCode, errorCodes, errorFromWire, TrilogError } from "../../lib/base/errors.ts";
 import type { Packable } from "../../lib/base/encoding/msgpack.ts";
@@ -200,16 +201,18 @@ for (const timeoutMs of [undefined, 5_000]) {
   });
 }
 
-Deno.test("a deadline that ends during a handshake does not hide why earlier ones were refused", async () => {
-  const refusesLogin = async () => {
-    const leftMs = endMs - world.clock.monotonicMs();
-    await sleep(world.clock, Math.min(600, leftMs));
-    if (leftMs > 600) return await failsWith("unavailable", "it has no users yet")();
-    throw new TrilogError("unavailable", "Cannot reach m1:1: it did not answer in time");
-  };
-  const world = new World({ "m1:1": refusesLogin });
-  const endMs = world.clock.monotonicMs() + 1_000;
-  await rejectsWith("unavailable", () => world.metadata(1_000), "it has no users yet");
+Deno.test("a deadline that ends during a handshake does not hide why earlier ones failed", async () => {
+  for (const answered of [true, false]) {
+    const failsSlowly = async () => {
+      const leftMs = endMs - world.clock.monotonicMs();
+      await sleep(world.clock, Math.min(600, leftMs));
+      if (leftMs <= 600) throw new HandshakeTimeoutError("m1:1");
+      throw new TrilogError("unavailable", "Cannot reach m1:1: the real cause", { answered });
+    };
+    const world = new World({ "m1:1": failsSlowly });
+    const endMs = world.clock.monotonicMs() + 1_000;
+    await rejectsWith("unavailable", () => world.metadata(1_000), "the real cause");
+  }
 });
 
 Deno.test("one silent manager of three does not hide why the others refuse", async () => {

@@ -3,7 +3,7 @@
  * a request. The last socket error alone would name only one address and give no reason.
  */
 
-import { sentenceOf, type TrilogError } from "../errors.ts";
+import { sentenceOf, TrilogError } from "../errors.ts";
 import { listed } from "../text/listed.ts";
 import type { Sentence } from "../text/sentence.ts";
 
@@ -13,24 +13,25 @@ interface Failure {
   readonly error: TrilogError;
 }
 
+/** A call's deadline has passed before its connection was established, so it was never sent. */
+export class HandshakeTimeoutError extends TrilogError {
+  constructor(address: string) {
+    super("unavailable", `Cannot reach ${address}: it did not answer in time`);
+  }
+}
+
 export class ServerFailures {
   private readonly byAddress = new Map<string, Failure>();
-  /** The servers that responded earlier but whose latest attempt timed out. */
+  /** The servers whose latest attempt timed out, and whose earlier failure was kept. */
   private readonly timedOut = new Set<string>();
 
   /**
-   * Records an error. After a single timeout, the server's previous response is kept, because the
-   * last attempt of a request is usually cut short by the request's own deadline.
+   * Records an error. After a single timeout, a failure that says more is kept, because the last
+   * attempt of a request is usually cut short by the request's own deadline.
    */
-  record(
-    address: string,
-    name: string | undefined,
-    error: TrilogError,
-    isPastDeadline = false,
-  ): void {
-    // A call that times out during its handshake fails with `unavailable`.
-    const isTimeout = (error.code === "deadline_exceeded" || isPastDeadline) && !error.answered;
-    if (isTimeout && this.byAddress.get(address)?.error.answered && !this.timedOut.has(address)) {
+  record(address: string, name: string | undefined, error: TrilogError): void {
+    const previous = this.byAddress.get(address)?.error;
+    if (previous !== undefined && saysMore(previous, error) && !this.timedOut.has(address)) {
       this.timedOut.add(address);
       return;
     }
@@ -86,6 +87,15 @@ export class ServerFailures {
     const last = [...this.byAddress.values()].findLast(({ error }) => !error.answered);
     return last === undefined ? null : errorReason(last.error);
   }
+}
+
+/**
+ * Whether `latest` is a timeout that `previous` explains better. A call that was sent shows that an
+ * earlier failure to connect is over, whereas a handshake that was cut short shows nothing.
+ */
+function saysMore(previous: TrilogError, latest: TrilogError): boolean {
+  if (latest instanceof HandshakeTimeoutError) return true;
+  return previous.answered && latest.code === "deadline_exceeded" && !latest.answered;
 }
 
 /** Returns `Cannot <action> <thing>`, with which an error message begins. */

@@ -98,8 +98,7 @@ export class Managers {
     origin?: ReceivedRequest,
     latestMs?: number,
   ): Promise<Result> {
-    const endMs = this.clock.monotonicMs() + deadlineMs;
-    const retry = new Retry(this.clock, endMs);
+    const retry = new Retry(this.clock, this.clock.monotonicMs() + deadlineMs);
     const isHedged = longPollMs === undefined;
     const failures = new ServerFailures();
     const unusableAddresses = new Set<string>();
@@ -135,7 +134,7 @@ export class Managers {
         const { address } = outcome;
         const error = retryableIfNotManager(address, outcome.error);
         if (error !== outcome.error) unusableAddresses.add(address);
-        failures.record(address, this.names.get(address), error, this.clock.monotonicMs() >= endMs);
+        failures.record(address, this.names.get(address), error);
         this.lastFailures = failures;
         const decision = this.tracker.failed(address, error);
         if (decision.kind === "give_up") throw error;
