@@ -42,6 +42,8 @@ skippedIf(path === null).test(
     await assertAccessible(page, "a restarted job");
     for (const id of ["a", "a", "b"]) {
       await page.click("button:text-is('Signal')");
+      // The dialog fills in the awaited name when it learns of it, which must not fall into `fill`.
+      await page.waitForSelector("dialog .awaited");
       await page.fill("dialog [name=name]", "note");
       await page.fill("dialog [name=signalId]", id);
       await page.click(CONFIRM);
