@@ -94,6 +94,12 @@ Deno.test("only slow files on virtual time run in the background, in batches of 
   ]]);
 });
 
+Deno.test("a file whose helper opens real sockets does not run in the background", () => {
+  const background = pathsOf(allTestFiles().filter((file) => file.isBackground));
+  const paths = ["tests/apps/library/recall_test.ts", "tests/verify/year/sample_slow_test.ts"];
+  assertEquals(paths.map((path) => background.includes(path)), [false, true]);
+});
+
 Deno.test("a background batch takes no place that a test with servers could use", () => {
   const [a, b, first, second] = batchesOf(
     filesOf({ virtual_a: 200, virtual_b: 160, "tests/e2e/first": 50, "tests/e2e/second": 40 }),

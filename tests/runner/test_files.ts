@@ -1,7 +1,7 @@
 /** This module lists the test files, each with its kind and its expected duration. */
 
 import { walkSync } from "@std/fs";
-import { basename, join } from "@std/path";
+import { basename, dirname, join } from "@std/path";
 import { COMMITTED_DURATIONS, type Duration, type Durations, readDurations } from "./durations.ts";
 import { repositoryPath, ROOT } from "../../tools/harness/repository.ts";
 import { MAIN_TESTS } from "./main_tests.ts";
@@ -38,8 +38,16 @@ const VIRTUAL_FOLDERS =
 const REAL_TIME =
   /real_time\.ts|programs\.ts|Deno\.Command|\bREAL\b|systemClock|setTimeout|performance\.now/;
 
+/** Real sockets have real timeouts, also if a helper in the test's folder opens them. */
+const REAL_SOCKETS = /harness\/ports\.ts|\btcpSockets\b/;
+
 function usesVirtualTime(path: string): boolean {
-  return VIRTUAL_FOLDERS.test(path) && !REAL_TIME.test(Deno.readTextFileSync(join(ROOT, path)));
+  if (!VIRTUAL_FOLDERS.test(path)) return false;
+  const read = (name: string) => Deno.readTextFileSync(join(ROOT, dirname(path), name));
+  const text = read(basename(path));
+  const helpers = [...text.matchAll(/^(?:import .*|\}) from "\.\/(\w+\.ts)";$/gm)]
+    .map(([, name]) => read(name));
+  return !REAL_TIME.test(text) && ![text, ...helpers].some((one) => REAL_SOCKETS.test(one));
 }
 
 function kindByFolder(path: string): Kind | null {
