@@ -46,7 +46,7 @@ def test_jobs_are_listed_retried_and_cancelled_by_key(server, client, name):
     assert [job["message"] for job in queue.list(key="a")] == ["0", "2"]
     assert queue.retry(key="ü", state="delayed") == 1
     assert queue.keys() == trilog.KeyList([trilog.KeyCounts("ü", 1, 0)], 1, complete=True)
-    with fails_with("invalid_argument", "a condition is None"):
+    with fails_with("invalid_argument", "a condition is None. Give key a value"):
         queue.cancel(key=None, state="delayed")
     for select in (queue.list, queue.search, client.search_jobs):
         with fails_with("invalid_argument", "the key is None"):

@@ -626,7 +626,8 @@ export class PartitionAccumulator {
     const unanswered = this.queue.filter(({ response }) => response === null);
     for (const batch of unanswered.filter(({ mayBeStored }) => mayBeStored)) {
       const reason =
-        "the message was sent, but cannot be retried because an earlier message failed";
+        "the message was sent, but cannot be retried because an earlier message failed. " +
+        "It may have been stored, so sending it again can create a duplicate";
       const text = `Cannot determine the outcome of message: ${reason}`;
       this.abandonBatch(batch, new TrilogError("outcome_unknown", text));
     }

@@ -31,7 +31,7 @@ from ._options import (
 )
 from ._records import Child, Counts, Ending, Input, JobResult, KeyList, NewJob, Output, Statistics
 from ._requests import RESPONSE_TIMEOUT, Operation, Request, addition, change
-from ._rerun import RerunReport, report_of, rerun_fields, switches
+from ._rerun import RerunReport, report_of, require_conditions, rerun_fields, switches
 from ._schedules import AsyncSchedules, Schedules
 from ._search import SearchFilter, SearchPage, filter_fields, page_of, search_request
 from ._sentences import sentence
@@ -279,9 +279,7 @@ class BaseQueue(Generic[Input, Output]):
         return job
 
     def _change(self, action: str, selection: Selection, **options: bool) -> Operation[int]:
-        # A condition that was dropped would select more jobs than intended.
-        if None in selection.values():
-            raise invalid(f"{action} jobs", "a condition is None. Give it a value, or omit it")
+        require_conditions(f"{action} jobs", selection)
         path = self._definition.group_path("jobs", action)
         if action == "cancel":
             fields = fields_of(selection, Cancellation)

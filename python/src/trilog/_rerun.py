@@ -77,13 +77,18 @@ def switches(**given: bool) -> Fields:
     return {name: True for name, value in given.items() if value}
 
 
+def require_conditions(action: str, conditions: Mapping[str, object]) -> None:
+    """A condition that was dropped would select more jobs than intended."""
+    for name, value in conditions.items():
+        if value is None:
+            raise invalid(action, f"a condition is None. Give {name} a value, or omit it")
+
+
 def rerun_fields(
     job: str | None, id: str | None, tag: str | None, where: Mapping[str, Any]
 ) -> Fields:
     """The tag is chosen here, so that a repeated request adds no job twice."""
-    # A condition that was dropped would select more jobs than intended.
-    if None in where.values():
-        raise invalid("run jobs again", "a condition is None. Give it a value, or omit it")
+    require_conditions("run jobs again", where)
     if "address" in where:
         raise invalid(
             "run jobs again",
