@@ -174,7 +174,7 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
       `${count(MAX_REQUESTS)} (${size(limits.partitionRequestsBytes)})`,
       `Ids are forgotten after only ${time(limits.minRequestMemoryMs)}. If the table is ` +
       "still full, new requests get status 503 with `Retry-After`. Each " +
-      "[job with an id](../jobs/enqueue.md#limits-of-ids) counts as one request.",
+      "[job with an id](details/adding-jobs.md#very-many-ids) counts as one request.",
     ],
   ],
 }, {
