@@ -143,7 +143,7 @@ var settingDifferences = []Accepted{{
 var securityDifferences = []Accepted{{
 	API: "CreateACLs, DescribeACLs", Field: "Results.ErrorCode, Resources",
 	When:   "An ACL for a missing user or without an equivalent is refused, and an implied one is not listed.",
-	Reason: "ACLs are [mapped to permissions](#logging-in). Create the user first. `kafka-acls --consumer` works, and so does `--producer` for an existing topic. Any other `CREATE` is refused, because the only permission that includes it also allows deleting topics.", Applies: noted("no equivalent", "implied"),
+	Reason: "ACLs are [mapped to permissions](details/kafka.md#users-and-acls). Create the user first. `kafka-acls --consumer` works, and so does `--producer` for an existing topic. Any other `CREATE` is refused, because the only permission that includes it also allows deleting topics.", Applies: noted("no equivalent", "implied"),
 }, {
 	API: "AlterUserSCRAMCredentials", Field: "Results.ErrorCode",
 	When: "One request may set both mechanisms of a user, and a salt needs 16 bytes.", Reason: "Java and librdkafka generate longer salts. A shorter one that a program supplies is refused.", Applies: noted("both mechanisms", "short salt"),
