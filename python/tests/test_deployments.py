@@ -122,3 +122,11 @@ def test_a_reset_takes_its_default_timeout_from_the_stored_kind_of_queue(
     queue.configure(reset_omitted=True, **changes)
     settings = queue.describe()["settings"]
     assert (bool(settings.get("workflow")), settings["timeout_seconds"] or 0) == expected
+
+
+def test_a_reset_gives_no_timeout_to_a_workflow_that_has_none(client, name):
+    queue = client.workflow(name, timeout=0, retries=9)
+    queue.add(1)
+    queue.configure(reset_omitted=True)
+    settings = queue.describe()["settings"]
+    assert (settings["retries"], settings["timeout_seconds"] or 0) == (12, 0)

@@ -24,14 +24,16 @@ export function withResets(
 
 /**
  * Returns the options from which an operator's reset takes its defaults. A worker declares whether its
- * queue is a workflow, whereas an operator usually leaves that as it is stored.
+ * queue is a workflow, whereas an operator usually leaves that as it is stored. A workflow without a
+ * timeout gets none, because released programs reset such queues, whose handlers may run for hours.
  */
 export function withStoredKind(
   options: JobGroupOptions,
   current: WorkSettings | null,
 ): JobGroupOptions {
   const staysWorkflow = options.steps !== false && (current?.workflow ?? false);
-  return { ...options, workflow: options.workflow ?? staysWorkflow };
+  const keepsTimeout = staysWorkflow && current?.timeoutMs !== 0;
+  return { ...options, workflow: options.workflow ?? keepsTimeout };
 }
 
 /**

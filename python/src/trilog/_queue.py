@@ -327,15 +327,17 @@ class BaseQueue(Generic[Input, Output]):
             fields["start"] = definition.start
         # The server takes the default timeout of a reset from the request's kind of queue.
         resets_timeout = fields.get("reset_omitted") and "timeout_seconds" not in fields
-        if resets_timeout and (yield from self._stays_workflow(fields)):
+        if resets_timeout and (yield from self._stays_workflow_with_timeout(fields)):
             fields["timeout_seconds"] = HOUR_SECONDS
         self._log_warnings((yield from self._manage("PUT", fields=fields)))
 
-    def _stays_workflow(self, changes: Fields) -> Operation[bool]:
+    def _stays_workflow_with_timeout(self, changes: Fields) -> Operation[bool]:
+        """Released programs reset workflows without a timeout, whose handlers may run for hours."""
         if changes.get("workflow") is False or changes.get("steps") is False:
             return False
         try:
-            return bool((yield from self._manage("GET"))["settings"].get("workflow"))
+            settings = (yield from self._manage("GET"))["settings"]
+            return bool(settings.get("workflow") and settings["timeout_seconds"])
         except TrilogError as error:
             # The change that follows creates the group, or names the permission that it needs.
             if error.code not in ("no_such_group", "not_authorized"):

@@ -159,3 +159,12 @@ Deno.test("a reset that switches the steps of a workflow off leaves a plain queu
   const { workflow, steps, timeoutMs } = (await world.settle(queue.describe())).settings;
   assertEquals([Boolean(workflow), steps, timeoutMs], [false, false, 0]);
 });
+
+Deno.test("an operator's reset gives no timeout to a workflow that has none", async () => {
+  const world = await World.start(1, ONE_SERVER);
+  const queue = world.client.workflow("orders", { timeoutMs: 0, retries: 9 });
+  await world.settle(queue.add(1));
+  await world.settle(queue.configure({ resetOmitted: true }));
+  const { workflow, retries, timeoutMs } = (await world.settle(queue.describe())).settings;
+  assertEquals([workflow, retries, timeoutMs], [true, 12, 0]);
+});
