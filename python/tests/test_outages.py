@@ -18,6 +18,7 @@ from processes import PATIENCE, eventually, fails_with
 import trilog
 from trilog import outbox
 from trilog._attempt import Attempt
+from trilog._http import UntrustedError
 from trilog._sockets import Sockets
 
 JOB = "mail/0/0"
@@ -177,6 +178,27 @@ def test_the_requests_of_a_call_share_its_timeout(outage, monkeypatch):
         queue.add_many(["x" * 600_000] * 3, timeout=2)
     assert caught.value.code == "unavailable"
     assert [job is not None for job in caught.value.added] == [True, True, False]
+
+
+@pytest.mark.parametrize("outage", ["silent"], indirect=True)
+@pytest.mark.parametrize("cause", ["it has no majority", "certificate verify failed"])
+def test_the_last_attempt_does_not_hide_the_cause_of_earlier_ones(outage, monkeypatch, cause):
+    attempts = []
+
+    def explain_once(sockets, request, limits):
+        attempts.append(request)
+        outage.sleep(1)
+        if len(attempts) > 1:
+            raise TimeoutError("timed out")
+        if "certificate" in cause:
+            raise UntrustedError(cause)
+        return 503, json.dumps({"status": "failure", "code": "unavailable", "message": cause}), None
+
+    monkeypatch.setattr(Sockets, "exchange", explain_once)
+    _, queue, *_ = objects_of(trilog.Client("127.0.0.1:1,127.0.0.1:2", timeout=3), is_created=True)
+    expected = f"timed out. An earlier attempt at http://127.0.0.1:1 failed: {cause}"
+    with fails_with("unavailable", expected):
+        queue.counts()
 
 
 def test_the_outbox_keeps_its_rows_and_its_relay_ends_in_time(outage, tmp_path, caplog):

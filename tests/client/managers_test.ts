@@ -215,6 +215,15 @@ Deno.test("a deadline that ends during a handshake does not hide why earlier one
   }
 });
 
+Deno.test("a manager that is down does not hide that the others' certificates are rejected", async () => {
+  const untrusted = () =>
+    Promise.reject(new TrilogError("unavailable", "Cannot connect: invalid peer certificate"));
+  for (let deadlineMs = 1_000; deadlineMs < 3_000; deadlineMs += 100) {
+    const world = new World({ "m1:1": untrusted, "m2:1": untrusted, "m3:1": refuses });
+    await rejectsWith("unavailable", () => world.metadata(deadlineMs), "invalid peer certificate");
+  }
+});
+
 Deno.test("one silent manager of three does not hide why the others refuse", async () => {
   const noUsers = failsWith("unavailable", "it has no users yet");
   const world = new World({ "m1:1": noUsers, "m2:1": noUsers, "m3:1": refuses });

@@ -6,6 +6,7 @@
 import { sentenceOf, TrilogError } from "../errors.ts";
 import { listed } from "../text/listed.ts";
 import type { Sentence } from "../text/sentence.ts";
+import { rejectionOf } from "../tls_rejection.ts";
 
 interface Failure {
   /** The name and address of the server, for display. */
@@ -81,10 +82,13 @@ export class ServerFailures {
   }
 
   /**
-   * The reason for the most recent failure to get a response, or null if every server responded.
+   * The reason for the most recent failure to get a response, or null if every server responded. A
+   * rejected certificate comes first, because it usually concerns all servers and does not pass.
    */
   get reason(): Sentence | null {
-    const last = [...this.byAddress.values()].findLast(({ error }) => !error.answered);
+    const unresponsive = [...this.byAddress.values()].filter(({ error }) => !error.answered);
+    const last = unresponsive.findLast(({ error }) => rejectionOf(error) !== null) ??
+      unresponsive.at(-1);
     return last === undefined ? null : errorReason(last.error);
   }
 }
