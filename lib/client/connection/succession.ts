@@ -14,8 +14,8 @@ export class ClusterRestoredError extends TrilogError {
   constructor() {
     const reason = "this client has switched to a cluster that was restored from a backup, where " +
       "an earlier job address or offset may name another job. If you were waiting for a job, look " +
-      "it up again by its id, or search for it if it has none. Create a consumer again, and " +
-      "repeat any other call";
+      "it up again by its id, or search for a job that has no id. If you were using a consumer, " +
+      "create a new one. Otherwise, repeat the call";
     super("wrong_cluster", `Cannot continue with the earlier cluster: ${reason}`);
   }
 }

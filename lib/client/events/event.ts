@@ -61,7 +61,7 @@ export class EventTopic<Input = unknown, Data = Stored<Input>> {
     this.name = nameOption("name", name);
     if (eventOfGroup(groupOfSubscription(name, "name")) === null) {
       const reason = "that name is reserved, because the groups of SQS queues begin with sqs and " +
-        "a dot. Choose another name";
+        "a dot. Choose a name that is not sqs, and does not begin with sqs and a dot";
       throw new TrilogError("invalid_argument", `Cannot use event ${name}: ${reason}`);
     }
     const advice = ". Settings such as retries belong to each subscription";

@@ -164,8 +164,9 @@ export class QueueSetup {
     const other = topics.find((topic) => topic !== this.topic);
     if (other === undefined) return;
     const whole = this.source === null ? "queue" : "event";
-    const reason = `its work group reads topic ${other}, which is not part of the ${whole}. ` +
-      "Choose another name. To manage the jobs of that existing group, call client.jobs(NAME)";
+    const reason = `its work group reads topic ${other}, which is not part of the ${whole}, ` +
+      `so other workers already use this name. Choose another name for your ${whole}. ` +
+      "To manage the jobs of that existing group, call client.jobs(NAME)";
     throw new TrilogError("invalid_argument", `Cannot ${action} ${this.label}: ${reason}`);
   }
 

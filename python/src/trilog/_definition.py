@@ -232,8 +232,9 @@ class Definition:
         for other in set(topics) - {self.topic}:
             whole = "event" if self.event else "queue"
             reason = (
-                f"its work group reads topic {other}, which is not part of the {whole}. Choose "
-                "another name. To manage the jobs of that existing group, use `trilog job`"
+                f"its work group reads topic {other}, which is not part of the {whole}, so other "
+                f"workers already use this name. Choose another name for your {whole}. To manage "
+                "the jobs of that existing group, use `trilog job`"
             )
             raise invalid(f"{action} {self.label}", reason)
 

@@ -83,7 +83,7 @@ class Declarations:
         if f"{name}.".startswith("sqs."):
             reason = (
                 "that name is reserved, because the groups of SQS queues begin with sqs and a "
-                "dot. Choose another name"
+                "dot. Choose a name that is not sqs, and does not begin with sqs and a dot"
             )
             raise invalid(f"use event {name}", reason)
         event.subscriptions = self._events.setdefault(name, _Subscriptions())

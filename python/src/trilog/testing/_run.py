@@ -82,7 +82,8 @@ def _job_of(queue: BaseQueue[Any, Any], data: object, options: RunOptions) -> Lo
     stored = {"step": fields.pop("steps", {}), "cursor": fields.pop("cursors", {})}
     failures = fields.pop("failures", {})
     if not all(isinstance(error, Exception) for error in failures.values()):
-        raise invalid("use option failures", "its values must be exceptions")
+        reason = "its values must be exceptions. Pass an instance, such as OSError(), not a class"
+        raise invalid("use option failures", reason)
     message = queue._message(NewJob(data, **fields), "run a job with this input")
     job = LocalJob(surroundings, queue._definition, queue._definition.handler, message)
     job.lifetime.version = version
