@@ -1,4 +1,4 @@
-/** These tests check the readiness probe of a manager and a broker behind one port. */
+/** These tests check the readiness probe and the fatal errors of a manager and a broker behind one port. */
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
@@ -6,6 +6,7 @@ import { SyncTimes } from "../../lib/consensus/storage/disks/timed_disk.ts";
 import { randomIdentity } from "../../lib/base/system_random.ts";
 import { tcpSockets } from "../../lib/consensus/net/tcp.ts";
 import { DenoDisk } from "../../lib/consensus/storage/disks/deno_disk.ts";
+import { corrupt } from "../../lib/consensus/storage/recovery/corrupt_file.ts";
 import { ClusterHttp } from "../../lib/server/cluster_http.ts";
 import { startServer } from "../../lib/server/server.ts";
 import { eventually, serverOptions } from "../support/real_time.ts";
@@ -28,14 +29,15 @@ function start(httpOptions = {}) {
     address === OUTER
       ? Promise.reject(new Error("no route"))
       : dials.promise.then(() => tcpSockets.connect(address));
-  const { address, stop } = startServer({
+  const fatalErrors: string[] = [];
+  const { address, stop, node, broker: startedBroker } = startServer({
     ...serverOptions("s1"),
     listen: "127.0.0.1:0",
     // This is the external side of a port mapping, which the server itself cannot reach.
     advertise: OUTER,
     token: "",
     sockets: { ...tcpSockets, connect },
-    onFatal: () => {},
+    onFatal: ({ message }) => fatalErrors.push(message),
     disks: { manager, broker },
     join: [],
     manager: {
@@ -57,7 +59,8 @@ function start(httpOptions = {}) {
     const answer = await fetch(`http://${address}${path}`, request);
     return { ...await answer.json(), http: answer.status };
   };
-  return { ask, dials, [Symbol.asyncDispose]: stop };
+  const processes = [node.process, startedBroker.process];
+  return { ask, dials, processes, fatalErrors, [Symbol.asyncDispose]: stop };
 }
 
 Deno.test("a server is ready once its broker is registered, and then serves its first request", async () => {
@@ -94,4 +97,14 @@ Deno.test("a server is not ready while it would refuse requests for lack of the 
   );
   access.setUsers(0, []);
   await eventually("it is ready", async () => (await server.ask("/health/ready")).ready || null);
+});
+
+Deno.test("corruption that is found after the start names the manager's or the broker's file", async () => {
+  await using server = start();
+  server.dials.resolve();
+  for (const { options } of server.processes) options.onFatal(corrupt("groups/1", 0, "it is torn"));
+  assertEquals(
+    server.fatalErrors.map((message) => /\S*groups\/1/.exec(message)?.[0]),
+    ["manager/groups/1", "broker/groups/1"],
+  );
 });
