@@ -48,7 +48,8 @@ export class MyProducer {
    */
   async send(topic: string, text: string): Promise<Delivered> {
     if (!this.topics.includes(topic)) {
-      const message = `Cannot send to ${topic}: this producer sends to ${this.topics.join(", ")}`;
+      const message = `Cannot send to ${topic}: this producer sends to ${this.topics.join(", ")}` +
+        ". Add the topic to those that you pass to its constructor";
       throw new TrilogError("invalid_argument", message);
     }
     return await this.producer.send(topic, { value: utf8(text) });

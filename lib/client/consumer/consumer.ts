@@ -602,7 +602,8 @@ export class Consumer implements AsyncIterable<Message> {
       this.lost = new TrilogError(
         "fenced",
         `Cannot commit in ${partition.topic}/${partition.partition} for group ` +
-          `${this.group}: the partition has moved to another member`,
+          `${this.group}: the partition has moved to another member, which receives the ` +
+          "uncommitted messages again",
       );
     }
     if (this.stopping === null) {

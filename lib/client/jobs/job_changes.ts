@@ -275,8 +275,7 @@ export class JobChange {
       if (isRerun) {
         this.warn(
           `The id ${visible(givenId)} referred to the rerun ${formatJobAddress(position)}, so ` +
-            "the rerun was cancelled. To cancel only the original job, pass its address instead " +
-            "of the id",
+            "the rerun was cancelled. The original job had already ended",
         );
       } else if (job?.state === "dead") {
         await this.warnAboutRerun(givenId).catch(() => this.warn(UNKNOWN_RERUN));
@@ -382,7 +381,8 @@ export class JobChange {
     const jobs = `${counted(refused, "running job")} with this key ${
       refused === 1 ? "was" : "were"
     }`;
-    warn(sentence`${jobs} not cancelled, because the ${THIS_GROUP} is ordered`);
+    const advice = "Wait until the attempt has ended, and cancel again if the job is to be retried";
+    warn(sentence`${jobs} not cancelled, because the ${THIS_GROUP} is ordered. ${advice}`);
   }
 
   /** Cancels each job with its own request, because an id is freed only if that has succeeded. */
@@ -505,7 +505,8 @@ export class JobChange {
         ? ", in addition to any new job with the same id"
         : "";
       onWarning?.(
-        `Group ${group} has not finished ${jobs} and may still run ${them}${replacement}`,
+        `Group ${group} has not finished ${jobs} and may still run ${them}${replacement}. ` +
+          `To prevent that, cancel ${them} in that group too`,
       );
     }
     if (!this.isCheckIncomplete) return;

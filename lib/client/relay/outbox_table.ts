@@ -107,7 +107,8 @@ export class OutboxTable {
       },
     );
     const result = await withTimeout(this.clock, QUERY_TIMEOUT_MS, running, () => {
-      const reason = `the database did not answer within ${QUERY_TIMEOUT_MS / 1_000} seconds`;
+      const reason = `the database did not answer within ${QUERY_TIMEOUT_MS / 1_000} seconds. ` +
+        "Check the database, and whether another transaction has locked the table";
       return new TrilogError("deadline_exceeded", `${prefix}: ${reason}`);
     });
     const rows = Array.isArray(result) ? result : (result as Columns | null)?.rows;

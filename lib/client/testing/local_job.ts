@@ -118,7 +118,10 @@ export class LocalJob {
     }
     const reason = `it has not ended after ${groupedNumber(MAX_DELIVERIES)} runs of its handler`;
     const advice = "Check whether the handler waits, restarts or fails in an endless loop";
-    throw new TrilogError("invalid_argument", `Cannot run the job: ${reason}. ${advice}`);
+    throw new TrilogError(
+      "invalid_argument",
+      `Cannot run the job in this test: ${reason}. ${advice}`,
+    );
   }
 
   private async die(): Promise<Summary> {

@@ -171,12 +171,14 @@ class Replayer {
 function lowVersionError(needed: number): TrilogError {
   const reason = `version ${needed} of the workflow has already run it, and a job never returns ` +
     "to a lower version. Deploy this code with a higher version than that";
-  return new TrilogError("invalid_argument", `Cannot receive the job: ${reason}`);
+  return new TrilogError("invalid_argument", `Cannot replay the job: ${reason}`);
 }
 
 function missingInputError(isHidden: boolean): TrilogError {
   const action = "Cannot read the input of the job";
+  const hidden = "that needs the permission to consume. Run the check as the user of your workers";
+  const deleted = "its message has been deleted, so the job was not checked";
   return isHidden
-    ? new TrilogError("not_authorized", `${action}: that needs the permission to consume`)
-    : new TrilogError("offset_out_of_range", `${action}: its message has been deleted`);
+    ? new TrilogError("not_authorized", `${action}: ${hidden}`)
+    : new TrilogError("offset_out_of_range", `${action}: ${deleted}`);
 }

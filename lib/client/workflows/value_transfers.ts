@@ -57,7 +57,8 @@ export function needsUpload({ kind, value }: Pick<StepRequest, "kind" | "value">
 export function lostValueError(name: string): TrilogError {
   const reason = "the servers have lost it, for example in an unclean recovery or because a " +
     "server was started on a copy of its data. The step is not run again. To start the job from " +
-    "the beginning, use trilog job rerun, or add a new job if this one has ever restarted";
+    "the beginning, use trilog job rerun. If its handler has called job.restart, add a new job " +
+    "instead";
   return new TrilogError("value_lost", `Cannot read the value of step ${visible(name)}: ${reason}`);
 }
 

@@ -99,7 +99,8 @@ def _url_of(address: str, needs_tls: bool) -> str:
         reason = f"{address!r} is neither HOST:PORT nor the http or https URL of a trilog server"
         raise invalid("use option bootstrap", reason)
     if needs_tls and parts.scheme == "http":
-        raise invalid("use option tls_ca", f"{address} is not an https address")
+        reason = f"{address} is not an https address. Write it with https://, or as HOST:PORT"
+        raise invalid("use option tls_ca", reason)
     return url.rstrip("/")
 
 

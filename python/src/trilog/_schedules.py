@@ -66,7 +66,10 @@ class _Schedules:
             is_final = error.response.get("final")
             if method == "DELETE" and error._follows_lost_response and not is_final:
                 # A delayed attempt may still delete a schedule that is set in the meantime.
-                message = f"{error}. An earlier attempt may have deleted it, or may still arrive"
+                message = (
+                    f"{error}. An earlier attempt may have deleted it, or may still arrive. If you "
+                    "set a schedule with this name again, check later that it still exists"
+                )
                 raise TrilogError("outcome_unknown", message) from error
             return None
 

@@ -70,7 +70,7 @@ Deno.test("a cancellation warns about each other group that has not finished the
     await client.jobs("auditors").cancel(address, { onWarning });
     assertEquals(warnings, [
       "Group auditors has not finished this job and may still run it, in addition to any new job " +
-      "with the same id",
+      "with the same id. To prevent that, cancel it in that group too",
     ]);
   }));
 

@@ -88,7 +88,8 @@ Deno.test("a key combines with a state, an error and the freeing of ids", async 
   const options = { freeId: true, onWarning: (warning: string) => warnings.push(warning) };
   assertEquals(await world.settle(mail.cancel({ key: "a" }, options)), 3);
   assertEquals(warnings, [
-    "1 running job with this key was not cancelled, because the queue is ordered",
+    "1 running job with this key was not cancelled, because the queue is ordered. Wait until " +
+    "the attempt has ended, and cancel again if the job is to be retried",
   ]);
   world.client.warn = options.onWarning;
   assertEquals(await world.settle(mail.cancel({ key: "a" })), 0);

@@ -63,7 +63,7 @@ class Acquisition:
         if not isinstance(value, str | None):
             raise invalid("use option value", "it is not text")
         if self._cancel is not None and not hasattr(self._cancel, "is_set"):
-            raise invalid("use option cancel", "it is not an event")
+            raise invalid("use option cancel", "it is not an event. Pass a threading.Event")
         self._is_value_unique = value is None
         self._value = operations.new_id() if value is None else value
         value_bytes(self.key.encode(), self._value)

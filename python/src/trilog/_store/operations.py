@@ -117,7 +117,8 @@ def renew(
         # HTTP reports a missing key before a failed condition, and the libraries do the reverse.
         if error.code != "no_such_key" or not options.get("if_revision"):
             raise
-        message = f"Cannot renew {key!r}: the key does not have the expected revision"
+        reason = "the key does not have the expected revision, because it no longer exists"
+        message = f"Cannot renew {key!r}: {reason}"
         raise TrilogError("revision_differs", message) from error
 
 

@@ -23,7 +23,8 @@ def keyed_by(parameter: str) -> Callable[[Function], Function]:
             raise invalid("declare a key", "write @keyed_by beneath @task")
         signature = signature_of(function)
         if parameter not in signature.parameters:
-            raise invalid("declare a key", f"the task has no parameter {parameter!r}")
+            reason = f"the task has no parameter {parameter!r}. Give keyed_by the name of one"
+            raise invalid("declare a key", reason)
         setattr(function, _ATTRIBUTE, (parameter, signature))
         return function
 
@@ -40,6 +41,6 @@ def key_of(task: Any, args: list[Any], kwargs: Fields) -> str | None:
     bound.apply_defaults()
     value = bound.arguments[parameter]
     if isinstance(value, bool) or not isinstance(value, str | int | None):
-        reason = f"its key {parameter} is neither a string nor an integer"
+        reason = f"its key {parameter} is neither a string nor an integer. Pass an id as the key"
         raise invalid(f"enqueue task {task.module_path}", reason)
     return str(value) if isinstance(value, int) else value

@@ -13,6 +13,7 @@ from .._requests import T
 from ._table import Table
 
 _TIMEOUT_SECONDS = 30
+_TIMEOUT_ADVICE = "Check the database, and whether another transaction has locked the table"
 #: An asynchronous driver returns its object at once, without waiting for the database.
 _CHECK_SECONDS = 1
 #: While a lock blocks the table, each further attempt would occupy another connection.
@@ -47,11 +48,11 @@ class Database:
         prefix = f"Cannot {action} table {self.table}"
         if (outcome := self._submit(statement)) is None:
             reason = "the database has still not responded to earlier statements"
-            raise TrilogError("deadline_exceeded", f"{prefix}: {reason}")
+            raise TrilogError("deadline_exceeded", f"{prefix}: {reason}. {_TIMEOUT_ADVICE}")
         if not wait([outcome], _TIMEOUT_SECONDS).done:
             self.close()
             reason = f"the database has not responded within {_TIMEOUT_SECONDS} seconds"
-            raise TrilogError("deadline_exceeded", f"{prefix}: {reason}")
+            raise TrilogError("deadline_exceeded", f"{prefix}: {reason}. {_TIMEOUT_ADVICE}")
         if (error := outcome.exception()) is None:
             return outcome.result()
         self.close()

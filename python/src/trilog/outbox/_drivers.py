@@ -11,6 +11,7 @@ from .._errors import invalid
 from ._schema import Dialect
 
 _ACTION = "use the connection for the outbox"
+_DATABASES = "The outbox supports only those two databases"
 _ASYNCHRONOUS = (
     "it is asynchronous. Pass a blocking one, as from SQLAlchemy's create_engine. Only add_async "
     "takes an AsyncSession or an AsyncConnection"
@@ -56,7 +57,7 @@ class Driver:
         self._is_sqlalchemy = hasattr(self._connection, "exec_driver_sql")
         name = self._name()
         if (dialect := dialect_named(name)) is None:
-            raise invalid(_ACTION, f"{name} is not known as PostgreSQL or SQLite")
+            raise invalid(_ACTION, f"{name} is not known as PostgreSQL or SQLite. {_DATABASES}")
         self.dialect: Dialect = dialect
         self._placeholder = "?" if name == "sqlite3" else "%s"
 

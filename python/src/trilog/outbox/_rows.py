@@ -79,7 +79,8 @@ def _field_of(name: str, value: Any) -> Fields:
         known = ", ".join((*_PLAIN_OPTIONS, *_DURATIONS))
         raise invalid(f"use option {name}", f"it is unknown. The options are {known}")
     if type(value) not in (int, float) or not 0 <= value < 2**53:
-        raise invalid(f"use option {name}", "it is not a number of milliseconds")
+        reason = "it is not a number of milliseconds. Correct it in the outbox row's column options"
+        raise invalid(f"use option {name}", reason)
     return {_DURATIONS[name]: value / 1_000}
 
 

@@ -96,8 +96,8 @@ class LocalJob:
     ) -> None:
         if handler is None:
             reason = (
-                "it has no handler. Declare one, or pass the handler of a child's queue in the "
-                "option children"
+                "it has no handler. Declare one. If this is the queue of a child, you can also "
+                "pass its handler in the test's option children"
             )
             raise invalid(f"run a job of queue {queue.name}", reason)
         self._surroundings = surroundings
@@ -167,7 +167,7 @@ class LocalJob:
             f"it has not ended after {_MAX_DELIVERIES:,} runs of its handler. Check whether the "
             "handler waits, restarts or fails in an endless loop"
         )
-        raise invalid("run the job", reason)
+        raise invalid("run the job in this test", reason)
 
     def _require_replayable(self) -> Iterator[LocalRun]:
         """A crash may precede any ending, so even a handler without waits must match its record."""

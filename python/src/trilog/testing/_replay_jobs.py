@@ -153,7 +153,7 @@ class _Replayer:
                     f"version {needed} of the workflow has already run it, and a job never "
                     "returns to a lower version. Deploy this code with a higher version"
                 )
-                error = invalid("receive the job", f"{reason} than that")
+                error = invalid("replay the job", f"{reason} than that")
                 return ReplayedJob(address, id, version, "postponed", error=error)
             verdict = await self._verdict_on(delivery_of(listed, timeline, version), slot)
         except TrilogError as error:

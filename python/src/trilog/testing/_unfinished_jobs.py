@@ -66,8 +66,10 @@ def delivery_of(listed: Fields, timeline: Fields, version: int) -> Fields:
     if listed["time"] is None:
         action = "Cannot read the input of the job"
         if listed.get("message_hidden"):
-            raise TrilogError("not_authorized", f"{action}: that needs the permission to consume")
-        raise TrilogError("offset_out_of_range", f"{action}: its message has been deleted")
+            reason = "that needs the permission to consume. Run the check as your workers' user"
+            raise TrilogError("not_authorized", f"{action}: {reason}")
+        reason = "its message has been deleted, so the job was not checked"
+        raise TrilogError("offset_out_of_range", f"{action}: {reason}")
     restarts, entries = timeline.get("lifetime", {}).get("restarts", 0), timeline["steps"]
     open_waits = [entry for entry in entries if entry["ended_at"] is None]
     job = {
