@@ -13,9 +13,9 @@ const REUSE_MS = 1_000;
 export class ClusterRestoredError extends TrilogError {
   constructor() {
     const reason = "this client has switched to a cluster that was restored from a backup, where " +
-      "an earlier job address or offset may name another job. If you were waiting for a job, look " +
-      "it up again by its id, or search for a job that has no id. If you were using a consumer, " +
-      "create a new one. Otherwise, repeat the call";
+      "an earlier job address or offset may name another job. If the call concerns an existing " +
+      "job, find that job again by its id or with a search. If you were using a consumer, create " +
+      "a new one. Otherwise, repeat the call";
     super("wrong_cluster", `Cannot continue with the earlier cluster: ${reason}`);
   }
 }

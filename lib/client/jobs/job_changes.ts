@@ -511,8 +511,9 @@ export class JobChange {
     }
     if (!this.isCheckIncomplete) return;
     onWarning?.(
-      "Cannot check whether the other groups have finished the job: a request has failed. Your " +
-        "cancellation has succeeded, but they may still run the job. Check with trilog job show",
+      "Cannot check whether other groups that read this topic have finished the job: a request " +
+        "has failed. Your cancellation has succeeded, but they may still run the job. Check each of " +
+        "them with trilog job show",
     );
   }
 }

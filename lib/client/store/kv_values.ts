@@ -111,7 +111,8 @@ function valueText(key: Uint8Array, value: Uint8Array): string {
   try {
     return strictDecoder.decode(value);
   } catch (cause) {
-    const message = `Cannot read ${quotedKey(key)}: its value is not valid UTF-8`;
+    const message = `Cannot read ${quotedKey(key)}: its value is not valid UTF-8. ` +
+      "The field value has its bytes";
     throw new TrilogError("malformed", message, { cause });
   }
 }

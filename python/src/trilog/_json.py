@@ -61,7 +61,10 @@ def _plain(value: Any) -> Any:
         return str(value)
     if isinstance(value, set | frozenset):
         return list(value)
-    raise TypeError(f"a value of type {type(value).__name__} is not JSON")
+    reason = f"a value of type {type(value).__name__} is not JSON"
+    if isinstance(value, abc.Coroutine):
+        reason += ". Await it, which needs a handler that is declared with async def"
+    raise TypeError(reason)
 
 
 def _plain_by_pydantic(value: Any) -> Any:

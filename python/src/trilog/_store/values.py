@@ -92,7 +92,8 @@ def text_of(owner: str, value: bytes | None) -> str:
     try:
         return (value or b"").decode()
     except UnicodeError as error:
-        message = f"Cannot read {owner}: its value is not valid UTF-8"
+        reason = "its value is not valid UTF-8. The attribute value has its bytes"
+        message = f"Cannot read {owner}: {reason}"
         raise TrilogError("malformed", message) from error
 
 

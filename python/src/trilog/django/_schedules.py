@@ -11,7 +11,8 @@ log = logging.getLogger("trilog")
 def check_schedule(name: str, text: str) -> None:
     """It refuses nothing, because the workers may have another release than this process."""
     if (call := Call.parse(text)) is None:
-        return log.warning("The jobs of schedule %r will fail, because %s", name, NO_CALL)
+        warning = "The jobs of schedule %r will fail, because %s. Set it again with such an input"
+        return log.warning(warning, name, NO_CALL)
     try:
         call.find_task()
     except Exception as error:  # The import of a module may raise anything.
