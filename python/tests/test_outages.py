@@ -201,6 +201,23 @@ def test_the_last_attempt_does_not_hide_the_cause_of_earlier_ones(outage, monkey
         queue.counts()
 
 
+@pytest.mark.parametrize("outage", ["silent"], indirect=True)
+@pytest.mark.parametrize("options", [{}, {"timeout": 8}, {"timeout": 12}, {"timeout": 100}])
+@pytest.mark.parametrize("seconds", [0.01, 0.9, 2, 5, 7])
+def test_a_slow_refusal_for_a_full_disk_keeps_its_code(outage, monkeypatch, options, seconds):
+    def refuse_slowly(sockets, request, limits):
+        outage.sleep(min(seconds, limits.silence, limits.total))
+        if seconds > min(limits.silence, limits.total):
+            raise TimeoutError("timed out")
+        full = {"status": "failure", "code": "unavailable", "cause": "disk_full", "message": "Full"}
+        return 503, json.dumps(full), None
+
+    monkeypatch.setattr(Sockets, "exchange", refuse_slowly)
+    _, queue, *_ = objects_of(trilog.Client("127.0.0.1:1"), is_created=True)
+    with fails_with("disk_full"):
+        queue.add(1, **options)
+
+
 def test_the_outbox_keeps_its_rows_and_its_relay_ends_in_time(outage, tmp_path, caplog):
     assert methods_of(outbox.Relay) == {"start", "wake", "flush", "stop"}
     _, queue, *_ = objects_of(trilog.Client("127.0.0.1:1"), is_created=True)

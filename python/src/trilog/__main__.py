@@ -19,7 +19,8 @@ def _parser() -> argparse.ArgumentParser:
         "queues",
         nargs="+",
         metavar="MODULE[:QUEUE]",
-        help="one queue, such as app:mail, or all of a module's queues that have a handler",
+        help="the queue in one variable of a module, such as app:mail, or all of a module's queues "
+        "that have a handler",
     )
     add_worker_flags(worker)
     return parser
