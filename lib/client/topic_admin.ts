@@ -60,7 +60,7 @@ export interface AlterTopicOptions {
 
 /** The options of `client.createTopic`. */
 export interface CreateTopicOptions extends AlterTopicOptions {
-  /** Whether the topic keeps only the latest message for each key. It cannot be changed later. */
+  /** Whether the topic keeps only the latest message for each key. Only a Kafka client can change it later. */
   readonly compact?: boolean;
   /**
    * Whether an existing topic of this name is accepted. It keeps its settings, and the call then

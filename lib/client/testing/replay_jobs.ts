@@ -177,7 +177,8 @@ function lowVersionError(needed: number): TrilogError {
 function missingInputError(isHidden: boolean): TrilogError {
   const action = "Cannot read the input of the job";
   const hidden = "that needs the permission to consume. Run the check as the user of your workers";
-  const deleted = "its message has been deleted, so the job was not checked";
+  const deleted = "its message has been deleted, so the job is lost and cannot be replayed. " +
+    "Check the retention limits of the queue's topic, and add the job again if you need it";
   return isHidden
     ? new TrilogError("not_authorized", `${action}: ${hidden}`)
     : new TrilogError("offset_out_of_range", `${action}: ${deleted}`);

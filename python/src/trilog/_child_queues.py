@@ -33,8 +33,8 @@ def warn_about_child_queues(parent: Definition) -> None:
     for name in sorted({queue.name for queue in queues if not queue.settings.get("steps")}):
         log.warning(
             "The handler of queue %s creates children in queue %s, which is declared without "
-            "steps. Declare it with client.workflow, or pass steps=True. Otherwise the parent "
-            "jobs will fail, unless another program has declared it that way",
+            "steps. Declare the children's queue with client.workflow, or pass steps=True. "
+            "Otherwise the parent jobs will fail, unless another program has declared it that way",
             parent.name,
             name,
         )

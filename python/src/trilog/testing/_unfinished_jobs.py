@@ -68,7 +68,10 @@ def delivery_of(listed: Fields, timeline: Fields, version: int) -> Fields:
         if listed.get("message_hidden"):
             reason = "that needs the permission to consume. Run the check as your workers' user"
             raise TrilogError("not_authorized", f"{action}: {reason}")
-        reason = "its message has been deleted, so the job was not checked"
+        reason = (
+            "its message has been deleted, so the job is lost and cannot be replayed. Check the "
+            "retention limits of the queue's topic, and add the job again if you need it"
+        )
         raise TrilogError("offset_out_of_range", f"{action}: {reason}")
     restarts, entries = timeline.get("lifetime", {}).get("restarts", 0), timeline["steps"]
     open_waits = [entry for entry in entries if entry["ended_at"] is None]
