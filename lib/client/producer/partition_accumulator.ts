@@ -626,8 +626,8 @@ export class PartitionAccumulator {
     const unanswered = this.queue.filter(({ response }) => response === null);
     for (const batch of unanswered.filter(({ mayBeStored }) => mayBeStored)) {
       const reason =
-        "the message was sent, but cannot be retried because an earlier message failed. " +
-        "It may have been stored, so sending it again can create a duplicate";
+        "the server has not confirmed it, and it cannot be retried because an earlier message " +
+        "failed. It may have been stored, so sending it again can create a duplicate";
       const text = `Cannot determine the outcome of message: ${reason}`;
       this.abandonBatch(batch, new TrilogError("outcome_unknown", text));
     }

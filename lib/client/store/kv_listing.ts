@@ -61,7 +61,7 @@ export async function listAtOneRevision(
 async function beforeRepeat({ clock, endMs }: ListSource): Promise<void> {
   await sleep(clock, REPEAT_DELAY_MS);
   if (clock.monotonicMs() < endMs) return;
-  const reason = "they change faster than they can be read. List fewer keys at a time";
+  const reason = "they change faster than they can be read. Use a longer prefix";
   throw new TrilogError("unavailable", `Cannot list the keys: ${reason}`, { answered: true });
 }
 

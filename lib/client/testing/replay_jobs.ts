@@ -170,7 +170,7 @@ class Replayer {
 
 function lowVersionError(needed: number): TrilogError {
   const reason = `version ${needed} of the workflow has already run it, and a job never returns ` +
-    "to a lower version. Deploy this code with a higher version than that";
+    `to a lower version. Give this code a version higher than ${needed}`;
   return new TrilogError("invalid_argument", `Cannot replay the job: ${reason}`);
 }
 

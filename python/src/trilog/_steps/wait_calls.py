@@ -62,7 +62,7 @@ class WaitCalls:
             if is_in_step:
                 raise invalid(action, "a step cannot do that. Move the call out of the step")
             if (other := self._steps.open_wait) is not None and not other.is_unneeded:
-                raise invalid(action, f"it is in wait {other.name!r}. Await that first")
+                raise invalid(action, f"it is in wait {other.name!r}. Await that wait first")
             self._steps.check_transaction(action)
         with self._steps.retrying_errors():
             plain = json.loads(self._attempt.queue.encode(state, f"{action} with this state"))

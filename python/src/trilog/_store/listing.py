@@ -31,7 +31,7 @@ def list_keys(
             if error.code != "changes_forgotten":
                 raise
             if _clock.monotonic() >= end:
-                reason = "they change faster than they can be read. List fewer keys at a time"
+                reason = "they change faster than they can be read. Use a longer prefix"
                 raise TrilogError("unavailable", f"Cannot list the keys: {reason}") from error
 
 

@@ -95,7 +95,14 @@ class Reports:
     async def _drop(self, route: str, name: str, error: TrilogError) -> None:
         """The attempt fails, or a job whose result breaks every report would run for ever."""
         queue = self._leases.queue.name
-        self._leases.warn(f"Cannot report the outcome of a job of queue {queue}: {error}")
+        consequence = (
+            "The job stays leased until its lease expires"
+            if route == "release"
+            else "The attempt counts as failed, so the job runs again only if it has a retry left"
+        )
+        self._leases.warn(
+            f"Cannot report the outcome of a job of queue {queue}: {error}. {consequence}"
+        )
         if route == "release":
             self._forget(name)
         else:

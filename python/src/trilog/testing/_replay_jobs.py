@@ -151,9 +151,10 @@ class _Replayer:
             if needed > self._queue.version:
                 reason = (
                     f"version {needed} of the workflow has already run it, and a job never "
-                    "returns to a lower version. Deploy this code with a higher version"
+                    "returns to a lower version"
                 )
-                error = invalid("replay the job", f"{reason} than that")
+                advice = f"Give this code a version higher than {needed}"
+                error = invalid("replay the job", f"{reason}. {advice}")
                 return ReplayedJob(address, id, version, "postponed", error=error)
             verdict = await self._verdict_on(delivery_of(listed, timeline, version), slot)
         except TrilogError as error:
