@@ -626,6 +626,7 @@ function partitionReason(
       return `replicas moving from ${listed(voters.map(nameOf).sort())} to ` +
         listed(replicas.map(nameOf).sort());
     case "degraded": {
+      if (missing().length === 0) return "a missing replica without a vote, so writes continue";
       const hasSpareVoter = 2 * (voters.length - missing().length - 1) > voters.length;
       return `a majority without ${listed(missing())}: ` +
         `${hasSpareVoter ? "two more failures" : "one more failure"} may stop writes`;
@@ -714,7 +715,7 @@ function adviceFor(
   isMajorityLost: boolean,
 ): string {
   const { status: { brokers }, stuck } = evidence;
-  const { topic, partition: number, voters, quarantined } = partition;
+  const { topic, partition: number, voters, replicas, quarantined } = partition;
   if (isOnlyReplicaDamaged(partition)) {
     return "The only replica is damaged. Restart its broker if the disk error has passed. " +
       "Otherwise see what can be salvaged";
@@ -723,7 +724,9 @@ function adviceFor(
   // During a move, the missing replicas may differ from the voters that the managers have recorded.
   const missing =
     stuckPartition?.members.filter((name) => !stuckPartition.liveMembers.includes(name)) ??
-      voters.map((id) => brokers.find(({ replicaId }) => replicaId === id)?.id ?? `(${id})`);
+      (isMajorityLost ? voters : replicas).map((id) =>
+        brokers.find(({ replicaId }) => replicaId === id)?.id ?? `(${id})`
+      );
   if (!missing.every((name) => brokers.some(({ id, alive }) => alive && id === name))) {
     if (!isMajorityLost) return "Restart the missing broker";
     const revival = missing.some((name) => formerServerOf(name, evidence) !== null)

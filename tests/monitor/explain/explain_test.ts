@@ -5,7 +5,7 @@
 import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { type ClusterStatus, metricsMethod } from "../../../lib/protocol/mod.ts";
-import { explainCluster } from "../../../lib/monitor/explain/cluster.ts";
+import { explainCluster, partitionFinding } from "../../../lib/monitor/explain/cluster.ts";
 import { startBrokerCommand } from "../../../lib/monitor/explain/remedies/commands.ts";
 import {
   type Contact,
@@ -545,4 +545,13 @@ Deno.test("a distant server that misses the probe is down only if the managers m
   const brokers = [broker("b1"), broker("b2", { lastHeartbeatMs: 3_000 })];
   const contacts = await readContacts(evidence({ brokers }).status, callServer, 700, 4_000);
   assertEquals([...contacts].flatMap(([id, { failure }]) => failure === null ? [] : [id]), ["b2"]);
+});
+
+Deno.test("a dead broker whose replica has no vote is to be restarted, and endangers no majority", () => {
+  const brokers = [broker("b1"), broker("b2", DEAD)];
+  const replicas = brokers.map(({ replicaId }) => replicaId);
+  const logs = { ...partition(), replicas, voters: [replicas[0]], leader: replicas[0] };
+  const { text, advice } = partitionFinding(logs, evidence({ brokers, partitions: [logs] }))!;
+  assertStringIncludes(text, "has a missing replica without a vote, so writes continue");
+  assertEquals(advice, "Restart the missing broker");
 });
