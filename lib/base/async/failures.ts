@@ -49,13 +49,17 @@ export class ServerFailures {
 
   /** The servers that did not respond, such as `m1 (127.0.0.1:9001) and m2 (127.0.0.1:9002)`. */
   get unresponsive(): string | null {
-    const unresponsive = [...this.byAddress.values()].filter(({ error }) => !error.answered);
-    return unresponsive.length === 0 ? null : listed(unresponsive.map(({ label }) => label).sort());
+    const { unanswered } = this;
+    return unanswered.length === 0 ? null : listed(unanswered.map(({ label }) => label).sort());
   }
 
   /** The number of servers that did not respond. */
   get unresponsiveCount(): number {
-    return [...this.byAddress.values()].filter(({ error }) => !error.answered).length;
+    return this.unanswered.length;
+  }
+
+  private get unanswered(): Failure[] {
+    return [...this.byAddress.values()].filter(({ error }) => !error.answered);
   }
 
   /** Whether more than half of the servers that were tried have responded. */
@@ -86,9 +90,9 @@ export class ServerFailures {
    * rejected certificate comes first, because it usually concerns all servers and does not pass.
    */
   get reason(): Sentence | null {
-    const unresponsive = [...this.byAddress.values()].filter(({ error }) => !error.answered);
-    const last = unresponsive.findLast(({ error }) => rejectionOf(error) !== null) ??
-      unresponsive.at(-1);
+    const { unanswered } = this;
+    const last = unanswered.findLast(({ error }) => rejectionOf(error) !== null) ??
+      unanswered.at(-1);
     return last === undefined ? null : errorReason(last.error);
   }
 }
