@@ -1,9 +1,10 @@
 /** This module lists the test files, each with its kind and its expected duration. */
 
-import { walkSync } from "@std/fs";
+import { existsSync, walkSync } from "@std/fs";
 import { basename, dirname, join } from "@std/path";
 import { COMMITTED_DURATIONS, type Duration, type Durations, readDurations } from "./durations.ts";
 import { repositoryPath, ROOT } from "../../tools/harness/repository.ts";
+import { importsOf } from "../tidy/imports.ts";
 import { MAIN_TESTS } from "./main_tests.ts";
 import { moduleOfTest, PAGES_TEST, pagesWithSteps } from "./manual_pages.ts";
 
@@ -43,10 +44,14 @@ const REAL_SOCKETS = /harness\/ports\.ts|\btcpSockets\b/;
 
 function usesVirtualTime(path: string): boolean {
   if (!VIRTUAL_FOLDERS.test(path)) return false;
-  const read = (name: string) => Deno.readTextFileSync(join(ROOT, dirname(path), name));
-  const text = read(basename(path));
-  const helpers = [...text.matchAll(/^(?:import .*|\}) from "\.\/(\w+\.ts)";$/gm)]
-    .map(([, name]) => read(name));
+  const read = (file: string) => Deno.readTextFileSync(join(ROOT, file));
+  const text = read(path);
+  // An import may also be the text of a program that the test writes.
+  const helpers = importsOf({ path, text }).filter((file) =>
+    dirname(file) === dirname(path) && existsSync(join(ROOT, file))
+  ).map(
+    read,
+  );
   return !REAL_TIME.test(text) && ![text, ...helpers].some((one) => REAL_SOCKETS.test(one));
 }
 
