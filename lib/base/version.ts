@@ -1,7 +1,8 @@
 /** This module defines the version that the program reports. */
 
 import configuration from "../../deno.json" with { type: "json" };
-import { FIRST_LEVEL, HIGHEST_LEVEL } from "./levels.ts";
+import { HIGHEST_LEVEL } from "./levels.ts";
+import { FIRST_LEVEL } from "./stored_levels.ts";
 
 /** The version of the program. It is only reported: feature levels decide what is compatible. */
 export const VERSION: string = configuration.version;

@@ -17,7 +17,7 @@ import {
   MEMORY_BOUNDS_LEVEL,
   SQS_LEVEL,
   TRANSACTION_TICKETS_LEVEL,
-} from "../base/levels.ts";
+} from "../base/stored_levels.ts";
 import { pack, type Packable, unpack } from "../base/encoding/msgpack.ts";
 import { partitionOffsets, partitionRef } from "../protocol/coordinators.ts";
 import { GAP_REASONS } from "../protocol/jobs/job_history.ts";

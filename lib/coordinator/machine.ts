@@ -8,6 +8,7 @@
 import { concatBytes } from "../base/encoding/bytes.ts";
 import * as t from "../base/encoding/codec.ts";
 import { TrilogError } from "../base/errors.ts";
+import { levelOf } from "../base/levels.ts";
 import {
   ADDED_PARTITIONS_LEVEL,
   ADMITTED_BACKLOG_LEVEL,
@@ -20,7 +21,6 @@ import {
   JOB_RESULTS_LEVEL,
   JOB_STEPS_LEVEL,
   LATE_COPIES_LEVEL,
-  levelOf,
   LOST_DELIVERIES_LEVEL,
   OFFSET_ORDER_LEVEL,
   PASSED_RATES_LEVEL,
@@ -29,7 +29,7 @@ import {
   SCHEDULES_LEVEL,
   SQS_LEVEL,
   TRANSACTION_OWNERS_LEVEL,
-} from "../base/levels.ts";
+} from "../base/stored_levels.ts";
 import type { RetentionTime } from "./jobs/retention_time.ts";
 import { mixOf } from "../base/encoding/mix.ts";
 import { pack, type Packable, unpack } from "../base/encoding/msgpack.ts";

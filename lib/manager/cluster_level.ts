@@ -4,7 +4,7 @@
  * because the partitions adopt the same level.
  */
 
-import { COORDINATOR_LEVEL } from "../base/levels.ts";
+import { COORDINATOR_LEVEL } from "../base/stored_levels.ts";
 import {
   LEVEL_METHOD,
   levelRequestCodec,

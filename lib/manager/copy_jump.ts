@@ -3,7 +3,7 @@
  * it answers any request. Every assignment that a broker receives therefore follows the jump.
  */
 
-import { COPY_JUMP_LEVEL } from "../base/levels.ts";
+import { COPY_JUMP_LEVEL } from "../base/stored_levels.ts";
 import { limits } from "../base/limits.ts";
 import { logFailure } from "../base/logging/failure_log.ts";
 import type { Logger } from "../base/logging/logger.ts";

@@ -13,7 +13,7 @@ import { TrilogError } from "../base/errors.ts";
 import { mixOf } from "../base/encoding/mix.ts";
 import type { Packable } from "../base/encoding/msgpack.ts";
 import type { CommandOf } from "./commands.ts";
-import { RESTORED_AGES_LEVEL } from "../base/levels.ts";
+import { RESTORED_AGES_LEVEL } from "../base/stored_levels.ts";
 import { storedLogTime } from "../base/time/time_kinds.ts";
 import { type AgeBound, ageBounds, areValidAges } from "../base/time/message_ages.ts";
 

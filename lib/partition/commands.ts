@@ -33,7 +33,7 @@ import {
   TICK_GAPS_LEVEL,
   TRANSACTIONS_LEVEL,
   WORKFLOWS_LEVEL,
-} from "../base/levels.ts";
+} from "../base/stored_levels.ts";
 import { pack, type Packable, unpack } from "../base/encoding/msgpack.ts";
 import { storedDate, storedLogTime } from "../base/time/time_kinds.ts";
 import { reworded } from "../protocol/compat/released_refusals.ts";

@@ -11,7 +11,7 @@
 import { BinaryHeap } from "@std/data-structures/binary-heap";
 import * as t from "../base/encoding/codec.ts";
 import { TrilogError } from "../base/errors.ts";
-import { TICK_GAPS_LEVEL, WORKFLOWS_LEVEL } from "../base/levels.ts";
+import { TICK_GAPS_LEVEL, WORKFLOWS_LEVEL } from "../base/stored_levels.ts";
 import { mixOf } from "../base/encoding/mix.ts";
 import type { Packable } from "../base/encoding/msgpack.ts";
 import { groupedNumber } from "../base/text/units.ts";

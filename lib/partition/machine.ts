@@ -6,15 +6,15 @@
  */
 
 import { TrilogError } from "../base/errors.ts";
+import { levelOf } from "../base/levels.ts";
 import {
   BACKDATED_STATE_LEVEL,
   FIRST_SEQUENCE_LEVEL,
   HISTORY_FILES_LEVEL,
   LATE_COPIES_LEVEL,
-  levelOf,
   MERGED_REQUESTS_LEVEL,
   TRANSACTIONS_LEVEL,
-} from "../base/levels.ts";
+} from "../base/stored_levels.ts";
 import { mixOf } from "../base/encoding/mix.ts";
 import { pack, type Packable, unpack } from "../base/encoding/msgpack.ts";
 import {

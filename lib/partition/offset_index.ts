@@ -10,7 +10,7 @@
 import { binarySearch } from "../base/collections/binary_search.ts";
 import { assert } from "../base/assert.ts";
 import * as t from "../base/encoding/codec.ts";
-import { COMPACTION_LEVEL, EXACT_DELETION_LEVEL } from "../base/levels.ts";
+import { COMPACTION_LEVEL, EXACT_DELETION_LEVEL } from "../base/stored_levels.ts";
 import { mixOf } from "../base/encoding/mix.ts";
 import type { Packable } from "../base/encoding/msgpack.ts";
 import { type CompactedBatch, CompactedBatches } from "./compacted_batches.ts";

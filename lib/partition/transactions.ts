@@ -14,7 +14,7 @@
 
 import * as t from "../base/encoding/codec.ts";
 import { TrilogError } from "../base/errors.ts";
-import { HISTORY_FILES_LEVEL, TRANSACTION_TICKETS_LEVEL } from "../base/levels.ts";
+import { HISTORY_FILES_LEVEL, TRANSACTION_TICKETS_LEVEL } from "../base/stored_levels.ts";
 import { limits } from "../base/limits.ts";
 import { mixOf } from "../base/encoding/mix.ts";
 import type { Packable } from "../base/encoding/msgpack.ts";

@@ -5,7 +5,11 @@
  */
 
 import * as t from "../base/encoding/codec.ts";
-import { COORDINATOR_LEVEL, OPEN_JOB_COMPACTION_LEVEL, WORKFLOWS_LEVEL } from "../base/levels.ts";
+import {
+  COORDINATOR_LEVEL,
+  OPEN_JOB_COMPACTION_LEVEL,
+  WORKFLOWS_LEVEL,
+} from "../base/stored_levels.ts";
 import { method, partitionFields, readMethod, type ResponseOf } from "./method.ts";
 import { FORWARDED, harmlessBecause, unprotected } from "../base/requests/effects.ts";
 

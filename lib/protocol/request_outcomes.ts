@@ -4,7 +4,7 @@
  */
 
 import * as t from "../base/encoding/codec.ts";
-import { LATE_COPIES_LEVEL } from "../base/levels.ts";
+import { LATE_COPIES_LEVEL } from "../base/stored_levels.ts";
 import { harmlessBecause } from "../base/requests/effects.ts";
 import { method, partitionFields, readMethod } from "./method.ts";
 import { TrilogError } from "../base/errors.ts";

@@ -4,7 +4,7 @@
  */
 
 import * as t from "../base/encoding/codec.ts";
-import { STORE_LEVEL } from "../base/levels.ts";
+import { STORE_LEVEL } from "../base/stored_levels.ts";
 import { method, partitionFields, readMethod, withConclusive } from "./method.ts";
 import { COORDINATOR_PARTITIONS, COORDINATOR_TOPIC } from "./jobs/work.ts";
 import { deduplicatedBy, harmlessBecause } from "../base/requests/effects.ts";

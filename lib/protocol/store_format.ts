@@ -15,7 +15,11 @@ import {
   whole,
   word,
 } from "../base/encoding/codec.ts";
-import { CONDITIONAL_WRITES_LEVEL, REVISION_GAPS_LEVEL, TIME_STEPS_LEVEL } from "../base/levels.ts";
+import {
+  CONDITIONAL_WRITES_LEVEL,
+  REVISION_GAPS_LEVEL,
+  TIME_STEPS_LEVEL,
+} from "../base/stored_levels.ts";
 import { errorCode, type Fields, Form, type Variant, Variants } from "../base/encoding/variants.ts";
 import { expectedRevision } from "../base/collections/revision_set.ts";
 

@@ -10,7 +10,7 @@
  */
 
 import * as t from "../base/encoding/codec.ts";
-import { TRANSACTION_TICKETS_LEVEL, TRANSACTIONS_LEVEL } from "../base/levels.ts";
+import { TRANSACTION_TICKETS_LEVEL, TRANSACTIONS_LEVEL } from "../base/stored_levels.ts";
 import { asker, partitionRef } from "./coordinators.ts";
 import {
   method,

@@ -5,7 +5,7 @@
  */
 
 import * as t from "../base/encoding/codec.ts";
-import { REPEATED_CHECKS_LEVEL, TRANSACTIONS_LEVEL } from "../base/levels.ts";
+import { REPEATED_CHECKS_LEVEL, TRANSACTIONS_LEVEL } from "../base/stored_levels.ts";
 import { partitionRef } from "./coordinators.ts";
 import { method, partitionFields, readMethod } from "./method.ts";
 import { fencedBy } from "../base/requests/effects.ts";

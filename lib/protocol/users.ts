@@ -3,7 +3,11 @@
  */
 
 import * as t from "../base/encoding/codec.ts";
-import { CLOSED_CLUSTERS_LEVEL, INSPECT_PERMISSION_LEVEL, SQS_LEVEL } from "../base/levels.ts";
+import {
+  CLOSED_CLUSTERS_LEVEL,
+  INSPECT_PERMISSION_LEVEL,
+  SQS_LEVEL,
+} from "../base/stored_levels.ts";
 import type { Packable } from "../base/encoding/msgpack.ts";
 import { queryMethod } from "./metadata.ts";
 import { changed, commandMethod, method, readMethod } from "./method.ts";

@@ -3,7 +3,8 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import * as t from "../../lib/base/encoding/codec.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
-import { levelTooLowError, SCHEDULES_LEVEL } from "../../lib/base/levels.ts";
+import { levelTooLowError } from "../../lib/base/levels.ts";
+import { SCHEDULES_LEVEL } from "../../lib/base/stored_levels.ts";
 import { levelCheckFor } from "../../lib/protocol/calls.ts";
 import { method } from "../../lib/protocol/method.ts";
 import { BY_REQUEST_ID } from "../../lib/base/requests/effects.ts";

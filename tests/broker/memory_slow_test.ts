@@ -5,7 +5,7 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { sleep } from "../../lib/base/time/clock.ts";
-import { FOURTH_LEVEL } from "../../lib/base/levels.ts";
+import { FOURTH_LEVEL } from "../../lib/base/stored_levels.ts";
 import { MemoryBudget } from "../../lib/base/load/memory_budget.ts";
 import { DEFAULT_LIMITS } from "../../lib/base/server_limits.ts";
 import { rebalanceMethod } from "../../lib/protocol/mod.ts";

@@ -5,7 +5,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { textOf } from "../../lib/base/encoding/bytes.ts";
-import { SECOND_LEVEL } from "../../lib/base/levels.ts";
+import { SECOND_LEVEL } from "../../lib/base/stored_levels.ts";
 import { topicsOf } from "../../lib/cli/verify/topics.ts";
 import { coordinatorPartitionOf } from "../../lib/client/connection/coordinators.ts";
 import { describeWork, resetWorkTo, resolveDead } from "../../lib/client/jobs/work_groups.ts";

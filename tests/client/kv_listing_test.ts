@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { utf8 } from "../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
-import { THIRD_LEVEL } from "../../lib/base/levels.ts";
+import { THIRD_LEVEL } from "../../lib/base/stored_levels.ts";
 import { Prng } from "../../lib/base/prng.ts";
 import { storeCommands } from "../../lib/protocol/store_format.ts";
 import { VirtualClock } from "../support/virtual_time.ts";

@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { sleep } from "../../lib/base/time/clock.ts";
-import { FOURTH_LEVEL } from "../../lib/base/levels.ts";
+import { FOURTH_LEVEL } from "../../lib/base/stored_levels.ts";
 import { TopicDirectory } from "../../lib/client/connection/topic_directory.ts";
 import { createCoordinatorTopicMethod } from "../../lib/protocol/mod.ts";
 import { VirtualCluster } from "../support/virtual_cluster.ts";

@@ -4,7 +4,8 @@
  * them.
  */
 
-import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../lib/base/levels.ts";
+import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
+import { FIRST_LEVEL } from "../../lib/base/stored_levels.ts";
 import { assertEquals } from "@std/assert";
 import { textOf, utf8 } from "../../lib/base/encoding/bytes.ts";
 import { toTrilogError } from "../../lib/base/errors.ts";

@@ -5,7 +5,7 @@
 
 import { assertEquals, assertNotEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../lib/base/errors.ts";
-import { SALVAGE_LEVEL } from "../../lib/base/levels.ts";
+import { SALVAGE_LEVEL } from "../../lib/base/stored_levels.ts";
 import { countHeldReplicas, drain, removeBroker } from "../../lib/manager/metadata/drains.ts";
 import { skipVersions } from "../../lib/manager/metadata/recovery_skip.ts";
 import { deleteTopic } from "../../lib/manager/metadata/topics.ts";

@@ -6,7 +6,8 @@
 import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { textOf } from "../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
-import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../lib/base/levels.ts";
+import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
+import { FIRST_LEVEL } from "../../lib/base/stored_levels.ts";
 import { PartitionReads, recordsFrom } from "../../lib/client/consumer/partition_reads.ts";
 import { levelMethod } from "../../lib/manager/cluster_level.ts";
 import { encodeCommand } from "../../lib/manager/metadata/command.ts";

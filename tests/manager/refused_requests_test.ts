@@ -13,7 +13,7 @@ import { decodeCommandResult, encodeCommand } from "../../lib/manager/metadata/c
 import { deleteTopic } from "../../lib/manager/metadata/topics.ts";
 import { deleteGroup } from "../../lib/manager/metadata/groups/group_removal.ts";
 import { StoredRefusals } from "../../lib/manager/metadata/stored_refusals.ts";
-import { LATE_COPIES_LEVEL } from "../../lib/base/levels.ts";
+import { LATE_COPIES_LEVEL } from "../../lib/base/stored_levels.ts";
 import { resultOrCode } from "../support/refusals.ts";
 import { derivedRequestId } from "../../lib/protocol/access/delegation.ts";
 

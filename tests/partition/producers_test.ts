@@ -4,7 +4,7 @@
  */
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { FIRST_SEQUENCE_LEVEL } from "../../lib/base/levels.ts";
+import { FIRST_SEQUENCE_LEVEL } from "../../lib/base/stored_levels.ts";
 import { limits } from "../../lib/base/limits.ts";
 import { pack, type Packable, unpack } from "../../lib/base/encoding/msgpack.ts";
 import {

@@ -6,7 +6,8 @@
 
 import { createHash } from "node:crypto";
 import { join } from "@std/path";
-import { HIGHEST_LEVEL, NINTH_LEVEL } from "../../lib/base/levels.ts";
+import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
+import { NINTH_LEVEL } from "../../lib/base/stored_levels.ts";
 import { temporaryDirectory } from "../support/surroundings.ts";
 import { findProgram, outputOf } from "../../tools/harness/programs.ts";
 import { sharedFolder } from "../../tools/harness/shared_folders.ts";

@@ -17,7 +17,7 @@ import {
   SEVENTH_LEVEL,
   SIXTH_LEVEL,
   THIRD_LEVEL,
-} from "../../lib/base/levels.ts";
+} from "../../lib/base/stored_levels.ts";
 import * as present from "../../lib/protocol/mod.ts";
 import * as brokerRegistrations from "../../lib/protocol/registrations/broker_methods.ts";
 import * as managerRegistrations from "../../lib/protocol/registrations/manager_methods.ts";

@@ -2,7 +2,7 @@
 
 import { assertEquals, assertThrows } from "@std/assert";
 import { join, toFileUrl } from "@std/path";
-import { FOURTH_LEVEL, THIRD_LEVEL } from "../../lib/base/levels.ts";
+import { FOURTH_LEVEL, THIRD_LEVEL } from "../../lib/base/stored_levels.ts";
 import { levelOfBackup, readBackup } from "../../lib/cli/backup/backup_file.ts";
 import { MIN_ITERATIONS } from "../../lib/consensus/net/handshake/credentials.ts";
 import { verifiersOf } from "../../lib/consensus/net/handshake/scram.ts";

@@ -5,7 +5,8 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { HIGHEST_LEVEL, SECOND_LEVEL } from "../../lib/base/levels.ts";
+import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
+import { SECOND_LEVEL } from "../../lib/base/stored_levels.ts";
 import { GroupMachine } from "../../lib/coordinator/machine.ts";
 import { MetadataMachine } from "../../lib/manager/metadata/machine.ts";
 import { PartitionMachine } from "../../lib/partition/machine.ts";

@@ -4,7 +4,8 @@
  */
 
 import { StorePartitionMachine } from "../../lib/apps/kv/partition_machine.ts";
-import { HIGHEST_LEVEL, THIRD_LEVEL } from "../../lib/base/levels.ts";
+import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
+import { THIRD_LEVEL } from "../../lib/base/stored_levels.ts";
 import { GroupMachine } from "../../lib/coordinator/machine.ts";
 import { MetadataMachine } from "../../lib/manager/metadata/machine.ts";
 import { PartitionMachine } from "../../lib/partition/machine.ts";

@@ -3,7 +3,8 @@
  * A difference means that a change needs a new feature level.
  */
 
-import { FOURTH_LEVEL, HIGHEST_LEVEL } from "../../lib/base/levels.ts";
+import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
+import { FOURTH_LEVEL } from "../../lib/base/stored_levels.ts";
 import { LEVEL_4_RELEASE } from "./builds.ts";
 import { simulatedLoads } from "./simulated_loads.ts";
 import { declareComparisons, simulateCluster } from "./twins.ts";

@@ -4,7 +4,7 @@
  */
 
 import { utf8 } from "../../lib/base/encoding/bytes.ts";
-import { FIFTH_LEVEL } from "../../lib/base/levels.ts";
+import { FIFTH_LEVEL } from "../../lib/base/stored_levels.ts";
 import type { Prng } from "../../lib/base/prng.ts";
 import {
   type CoordinatorCommand,

@@ -3,7 +3,7 @@
  * machines. Those of the managers and of partitions are here, and the key-value store has no change.
  */
 
-import { FIFTH_LEVEL } from "../../lib/base/levels.ts";
+import { FIFTH_LEVEL } from "../../lib/base/stored_levels.ts";
 import { limits } from "../../lib/base/limits.ts";
 import {
   beginBackup,

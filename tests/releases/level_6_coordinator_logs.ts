@@ -1,7 +1,7 @@
 /** This module adds the commands, fields and rules of level 6 to the coordinator logs of level 5. */
 
 import { utf8 } from "../../lib/base/encoding/bytes.ts";
-import { SIXTH_LEVEL } from "../../lib/base/levels.ts";
+import { SIXTH_LEVEL } from "../../lib/base/stored_levels.ts";
 import { GroupMachine } from "../../lib/coordinator/machine.ts";
 import type { ChangeKind } from "../../lib/coordinator/jobs/table/changes.ts";
 import { workerKeyOf } from "../../lib/coordinator/jobs/worker_ids.ts";

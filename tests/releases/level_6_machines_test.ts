@@ -3,7 +3,7 @@
  * A difference means that a change needs a new feature level.
  */
 
-import { SIXTH_LEVEL } from "../../lib/base/levels.ts";
+import { SIXTH_LEVEL } from "../../lib/base/stored_levels.ts";
 import { sweepCases, sweepSize } from "../runner/sweeps.ts";
 import { seedsFrom } from "../verify/sim/clean_run.ts";
 import { LEVEL_6_RELEASE, PREVIOUS_RELEASE } from "./builds.ts";

@@ -1,6 +1,6 @@
 /** This module adds the fields and rules of level 7 to the coordinator logs of level 6. */
 
-import { SEVENTH_LEVEL } from "../../lib/base/levels.ts";
+import { SEVENTH_LEVEL } from "../../lib/base/stored_levels.ts";
 import type { Prng } from "../../lib/base/prng.ts";
 import { GroupMachine } from "../../lib/coordinator/machine.ts";
 import { emptyRecord } from "../../lib/coordinator/workflows/job_record.ts";

@@ -4,7 +4,7 @@
  */
 
 import { concatBytes } from "../../lib/base/encoding/bytes.ts";
-import { SEVENTH_LEVEL } from "../../lib/base/levels.ts";
+import { SEVENTH_LEVEL } from "../../lib/base/stored_levels.ts";
 import type { Prng } from "../../lib/base/prng.ts";
 import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../../lib/protocol/batch/batch_header.ts";
 import { encodeCommand, type PartitionCommand } from "../../lib/partition/commands.ts";

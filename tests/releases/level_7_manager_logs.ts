@@ -3,7 +3,7 @@
  * replicas while partitions move and brokers fail, are drained and are removed.
  */
 
-import { SEVENTH_LEVEL } from "../../lib/base/levels.ts";
+import { SEVENTH_LEVEL } from "../../lib/base/stored_levels.ts";
 import type { Prng } from "../../lib/base/prng.ts";
 import { declareLiveness, registerBroker } from "../../lib/manager/metadata/brokers.ts";
 import { encodeCommand } from "../../lib/manager/metadata/command.ts";

@@ -1,7 +1,7 @@
 /** This module adds the commands and fields of level 8 to the coordinator logs of level 7. */
 
 import { utf8 } from "../../lib/base/encoding/bytes.ts";
-import { EIGHTH_LEVEL } from "../../lib/base/levels.ts";
+import { EIGHTH_LEVEL } from "../../lib/base/stored_levels.ts";
 import type { GroupMachine } from "../../lib/coordinator/machine.ts";
 import { emptyRecord, lifetimeOf } from "../../lib/coordinator/workflows/job_record.ts";
 import { encodeCommand as encodeGroupCommand } from "../../lib/manager/metadata/command.ts";

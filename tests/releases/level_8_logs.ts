@@ -3,7 +3,7 @@
  * machines. Those of the managers and of partitions are here, and the key-value store has no change.
  */
 
-import { EIGHTH_LEVEL } from "../../lib/base/levels.ts";
+import { EIGHTH_LEVEL } from "../../lib/base/stored_levels.ts";
 import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../../lib/protocol/batch/batch_header.ts";
 import { registerBroker } from "../../lib/manager/metadata/brokers.ts";
 import { encodeCommand } from "../../lib/manager/metadata/command.ts";

@@ -1,6 +1,6 @@
 /** This module adds the fields and rules of level 9 to the coordinator logs of level 8. */
 
-import { NINTH_LEVEL } from "../../lib/base/levels.ts";
+import { NINTH_LEVEL } from "../../lib/base/stored_levels.ts";
 import type { Prng } from "../../lib/base/prng.ts";
 import type { GroupMachine } from "../../lib/coordinator/machine.ts";
 import { emptyRecord, isRefusing, lifetimeOf } from "../../lib/coordinator/workflows/job_record.ts";

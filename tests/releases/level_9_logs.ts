@@ -6,7 +6,7 @@
 import { kvApp } from "../../lib/apps/kv/application.ts";
 import { encodeStoreEntry, StorePartitionMachine } from "../../lib/apps/kv/partition_machine.ts";
 import { utf8 } from "../../lib/base/encoding/bytes.ts";
-import { NINTH_LEVEL } from "../../lib/base/levels.ts";
+import { NINTH_LEVEL } from "../../lib/base/stored_levels.ts";
 import { limits } from "../../lib/base/limits.ts";
 import { encodeCommand } from "../../lib/manager/metadata/command.ts";
 import { JUMP_DRAWS, jumpAfterCopy } from "../../lib/manager/metadata/copy_jump.ts";

@@ -3,7 +3,7 @@
  * A difference means that a change needs a new feature level.
  */
 
-import { NINTH_LEVEL } from "../../lib/base/levels.ts";
+import { NINTH_LEVEL } from "../../lib/base/stored_levels.ts";
 import { GroupMachine } from "../../lib/coordinator/machine.ts";
 import { sweepCases, sweepSize } from "../runner/sweeps.ts";
 import { seedsFrom } from "../verify/sim/clean_run.ts";

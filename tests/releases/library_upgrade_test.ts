@@ -2,7 +2,8 @@
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { join, toFileUrl } from "@std/path";
-import { EIGHTH_LEVEL, HIGHEST_LEVEL } from "../../lib/base/levels.ts";
+import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
+import { EIGHTH_LEVEL } from "../../lib/base/stored_levels.ts";
 import { readIdentity } from "../../lib/consensus/storage/directory/identity.ts";
 import { DenoDisk } from "../../lib/consensus/storage/disks/deno_disk.ts";
 import { eventually, freeAddress, ROOT, skippedIf, sleep } from "../../tools/harness/harness.ts";

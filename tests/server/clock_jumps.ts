@@ -6,7 +6,8 @@
  */
 
 import { assert } from "@std/assert";
-import { BACKDATED_STATE_LEVEL, HIGHEST_LEVEL, TIME_STEPS_LEVEL } from "../../lib/base/levels.ts";
+import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
+import { BACKDATED_STATE_LEVEL, TIME_STEPS_LEVEL } from "../../lib/base/stored_levels.ts";
 import { Prng } from "../../lib/base/prng.ts";
 import { Client } from "../../lib/client/client.ts";
 import { coordinatorPartitionOf } from "../../lib/client/connection/coordinators.ts";

@@ -1,7 +1,8 @@
 /** These tests check that a forward jump of all clocks ages nothing that was written after it. */
 
 import { assertEquals } from "@std/assert";
-import { HIGHEST_LEVEL, TIME_STEPS_LEVEL } from "../../lib/base/levels.ts";
+import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
+import { TIME_STEPS_LEVEL } from "../../lib/base/stored_levels.ts";
 import { HOUR_MS, type JumpPlan, runJump, startServers } from "./clock_jumps.ts";
 
 const SLEEP = { level: HIGHEST_LEVEL, jumpMs: 8 * HOUR_MS, correctedAfterMs: null };

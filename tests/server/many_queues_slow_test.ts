@@ -1,7 +1,8 @@
 /** These tests count the work that a new queue causes, and check a client that uses many topics. */
 
 import { assert, assertEquals } from "@std/assert";
-import { FIFTH_LEVEL, HIGHEST_LEVEL } from "../../lib/base/levels.ts";
+import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
+import { FIFTH_LEVEL } from "../../lib/base/stored_levels.ts";
 import { ClientProcess } from "../../lib/verify/sim/deployment/clients.ts";
 import { rejectsWith } from "../support/refusals.ts";
 import { VirtualCluster } from "../support/virtual_cluster.ts";

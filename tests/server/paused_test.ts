@@ -4,7 +4,8 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../lib/base/levels.ts";
+import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
+import { FIRST_LEVEL } from "../../lib/base/stored_levels.ts";
 import { METADATA_GROUP } from "../../lib/verify/sim/deployment/machine.ts";
 import { VirtualCluster } from "../support/virtual_cluster.ts";
 import { serversOptions, startServer } from "./virtual_servers.ts";

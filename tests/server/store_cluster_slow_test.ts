@@ -4,7 +4,8 @@ import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/
 import { utf8 } from "../../lib/base/encoding/bytes.ts";
 import { sleep } from "../../lib/base/time/clock.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
-import { HIGHEST_LEVEL, SECOND_LEVEL } from "../../lib/base/levels.ts";
+import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
+import { SECOND_LEVEL } from "../../lib/base/stored_levels.ts";
 import { clusterLevel } from "../../lib/cli/shared/managers_client.ts";
 import type { Replica } from "../../lib/consensus/multiraft/replica.ts";
 import { MIN_ITERATIONS } from "../../lib/consensus/net/handshake/credentials.ts";

@@ -4,7 +4,8 @@
  */
 
 import { textOf } from "../../lib/base/encoding/bytes.ts";
-import { HIGHEST_LEVEL, THIRD_LEVEL } from "../../lib/base/levels.ts";
+import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
+import { THIRD_LEVEL } from "../../lib/base/stored_levels.ts";
 import { Client } from "../../lib/client/client.ts";
 import * as protocol from "../../lib/protocol/mod.ts";
 import { backUp, type BackupOptions } from "../../lib/cli/backup/backup.ts";

@@ -8,7 +8,8 @@
  * promptly (`expirer.ts`).
  */
 
-import { EVICTED_KEYS_LEVEL, levelOf } from "../../base/levels.ts";
+import { levelOf } from "../../base/levels.ts";
+import { EVICTED_KEYS_LEVEL } from "../../base/stored_levels.ts";
 import { limits } from "../../base/limits.ts";
 import { type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";

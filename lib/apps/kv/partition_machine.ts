@@ -3,7 +3,8 @@
  * all commands of an event-loop turn. Request ids detect repeats, so no sessions are needed.
  */
 
-import { EVICTED_KEYS_LEVEL, levelOf, STORE_LEVEL } from "../../base/levels.ts";
+import { levelOf } from "../../base/levels.ts";
+import { EVICTED_KEYS_LEVEL, STORE_LEVEL } from "../../base/stored_levels.ts";
 import { pack, type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
 import {

@@ -1,7 +1,8 @@
 /** The items of a user's snapshot are stored in frames, each of which holds a JSON array. */
 
 import type { Packable } from "../../base/encoding/msgpack.ts";
-import { HIGHEST_LEVEL, SNAPSHOT_VALUES_LEVEL } from "../../base/levels.ts";
+import { HIGHEST_LEVEL } from "../../base/levels.ts";
+import { SNAPSHOT_VALUES_LEVEL } from "../../base/stored_levels.ts";
 import type { Machine } from "./machine.ts";
 import { applyPatches, type EncodedItem, encodeItem } from "./snapshot_values.ts";
 import { callUser, machineError } from "./user_machine.ts";

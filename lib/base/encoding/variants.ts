@@ -7,7 +7,7 @@
 
 import { type Codec, type Decoded, record } from "./codec.ts";
 import { type ErrorCode, isErrorCode } from "../errors.ts";
-import { FIRST_LEVEL } from "../levels.ts";
+import { FIRST_LEVEL } from "../stored_levels.ts";
 import { type Packable, packTemporary, unpack } from "./msgpack.ts";
 
 // deno-lint-ignore no-explicit-any

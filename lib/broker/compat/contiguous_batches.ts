@@ -6,7 +6,8 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { COMPACTION_LEVEL, LARGE_BATCHES_LEVEL, levelOf } from "../../base/levels.ts";
+import { levelOf } from "../../base/levels.ts";
+import { COMPACTION_LEVEL, LARGE_BATCHES_LEVEL } from "../../base/stored_levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
 import { patchBaseOffset, readBatchHeader } from "../../protocol/batch/batch_header.ts";

@@ -10,7 +10,7 @@
 
 import type { Clock } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { TRANSACTIONS_LEVEL } from "../../base/levels.ts";
+import { TRANSACTIONS_LEVEL } from "../../base/stored_levels.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
 import type { BatchHeader } from "../../protocol/batch/batch_header.ts";
 import { NotInTransaction } from "../../protocol/batch/varint.ts";

@@ -14,7 +14,8 @@
 
 import { sleep } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { COMPACTION_LEVEL, FIRST_LEVEL, levelOf, STORE_LEVEL } from "../../base/levels.ts";
+import { levelOf } from "../../base/levels.ts";
+import { COMPACTION_LEVEL, FIRST_LEVEL, STORE_LEVEL } from "../../base/stored_levels.ts";
 import type { Logger } from "../../base/logging/logger.ts";
 import { type AssignedReplica, isStorePartition, type SurveyResponse } from "../../protocol/mod.ts";
 import { partitionLabel } from "../../protocol/topics/partition_label.ts";

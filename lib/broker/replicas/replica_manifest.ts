@@ -72,7 +72,7 @@ import {
 } from "../../consensus/storage/file_format.ts";
 import { partitionFields } from "../../protocol/method.ts";
 import { HOSTING_FILE, joinPath } from "../../consensus/storage/directory/layout.ts";
-import { OFFSET_RANGES_LEVEL, WORKFLOWS_LEVEL } from "../../base/levels.ts";
+import { OFFSET_RANGES_LEVEL, WORKFLOWS_LEVEL } from "../../base/stored_levels.ts";
 
 export type HostingState = "open" | "quarantined" | "deleting";
 

@@ -4,7 +4,8 @@
  */
 
 import { kvApp } from "../../apps/kv/application.ts";
-import { CONDITIONAL_WRITES_LEVEL, levelOf } from "../../base/levels.ts";
+import { levelOf } from "../../base/levels.ts";
+import { CONDITIONAL_WRITES_LEVEL } from "../../base/stored_levels.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { OLD_MANAGER_REMEDY } from "../../monitor/explain/remedies/former_servers.ts";

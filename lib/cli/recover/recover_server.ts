@@ -1,7 +1,7 @@
 /** `trilog recover` on the directory of a lone `trilog server` makes its next start treat it as a copy. */
 
 import { join } from "@std/path";
-import { COPY_JUMP_LEVEL } from "../../base/levels.ts";
+import { COPY_JUMP_LEVEL } from "../../base/stored_levels.ts";
 import { shellWord } from "../../base/text/shell_words.ts";
 import { DenoDisk } from "../../consensus/storage/disks/deno_disk.ts";
 import { COPY_CONSEQUENCES } from "../../protocol/cluster/copy_consequences.ts";

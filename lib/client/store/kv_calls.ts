@@ -6,7 +6,8 @@
 import type { Clock } from "../../base/time/clock.ts";
 import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import { errorReason } from "../../base/async/failures.ts";
-import { CONDITIONAL_WRITES_LEVEL, HOW_TO_RAISE_LEVEL } from "../../base/levels.ts";
+import { HOW_TO_RAISE_LEVEL } from "../../base/levels.ts";
+import { CONDITIONAL_WRITES_LEVEL } from "../../base/stored_levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import { MAX_OVERDUE_MS, Retry, withTimeout } from "../../base/async/retry.ts";

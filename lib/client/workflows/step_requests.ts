@@ -9,7 +9,7 @@ import { awaitingRepair, PermanentError } from "../workers/job_errors.ts";
 import type { StepCall, StepHost } from "./step_host.ts";
 import { MAX_STEP_VALUE_BYTES } from "../../protocol/jobs/job_versions.ts";
 import { MAX_LARGE_VALUE_BYTES } from "../../protocol/jobs/large_values.ts";
-import { LARGE_VALUES_LEVEL } from "../../base/levels.ts";
+import { LARGE_VALUES_LEVEL } from "../../base/stored_levels.ts";
 
 export type Call = Partial<StepCall> & Pick<StepCall, "kind" | "name">;
 

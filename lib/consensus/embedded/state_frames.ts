@@ -15,7 +15,7 @@ import { concatBytes, viewOf } from "../../base/encoding/bytes.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
 import { pack } from "../../base/encoding/msgpack.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { EMBEDDED_CHECKSUMS_LEVEL, FIRST_LEVEL } from "../../base/levels.ts";
+import { EMBEDDED_CHECKSUMS_LEVEL, FIRST_LEVEL } from "../../base/stored_levels.ts";
 
 const WORD_BYTES = 4;
 const MARKER = pack("checked");

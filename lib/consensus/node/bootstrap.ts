@@ -33,7 +33,8 @@ import {
 import { sleep } from "../../base/time/clock.ts";
 import { sentenceOf, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { errorReason } from "../../base/async/failures.ts";
-import { FIRST_LEVEL, levelOf } from "../../base/levels.ts";
+import { levelOf } from "../../base/levels.ts";
+import { FIRST_LEVEL } from "../../base/stored_levels.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import { joined, phrase, sentence, type Text } from "../../base/text/sentence.ts";
 import { decodeMembership, encodeMembership, NO_MEMBERS, withLevel } from "../raft/membership.ts";

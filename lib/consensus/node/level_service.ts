@@ -17,7 +17,7 @@ import {
   whole,
 } from "../../base/encoding/codec.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { FIRST_LEVEL, OBSTACLES_LEVEL } from "../../base/levels.ts";
+import { FIRST_LEVEL, OBSTACLES_LEVEL } from "../../base/stored_levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import { RunningTime } from "../../base/time/running_time.ts";

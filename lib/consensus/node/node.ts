@@ -5,7 +5,8 @@
  */
 
 import type { Timer } from "../../base/time/clock.ts";
-import { FIRST_LEVEL, levelOf } from "../../base/levels.ts";
+import { levelOf } from "../../base/levels.ts";
+import { FIRST_LEVEL } from "../../base/stored_levels.ts";
 import { limits } from "../../base/limits.ts";
 import { RateLimitedLog } from "../../base/logging/rate_limited_log.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";

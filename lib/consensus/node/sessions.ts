@@ -9,7 +9,8 @@
 import { concatBytes, equalBytes } from "../../base/encoding/bytes.ts";
 import { binary, type Decoded, list, packed, record, whole } from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { levelOf, TIME_STEPS_LEVEL } from "../../base/levels.ts";
+import { levelOf } from "../../base/levels.ts";
+import { TIME_STEPS_LEVEL } from "../../base/stored_levels.ts";
 import { limits } from "../../base/limits.ts";
 import { mix, mixOf, mixValue } from "../../base/encoding/mix.ts";
 import { pack, type Packable, unpack } from "../../base/encoding/msgpack.ts";

@@ -4,7 +4,8 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { FIRST_LEVEL, HIGHEST_LEVEL, levelOf, newerLevelError } from "../../base/levels.ts";
+import { HIGHEST_LEVEL, levelOf, newerLevelError } from "../../base/levels.ts";
+import { FIRST_LEVEL } from "../../base/stored_levels.ts";
 import { pack, type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import type { Index, Membership, MembershipTarget, NodeInfo, ReplicaId } from "./types.ts";
 

@@ -21,7 +21,8 @@
 import { appended } from "../../base/collections/short_lists.ts";
 import { assert, unreachable } from "../../base/assert.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { FIRST_LEVEL, levelOf } from "../../base/levels.ts";
+import { levelOf } from "../../base/levels.ts";
+import { FIRST_LEVEL } from "../../base/stored_levels.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import { decodeMembership } from "./membership.ts";
 import { type Entry, EntryKind, type LogId, type Message, type ReplicaId } from "./types.ts";

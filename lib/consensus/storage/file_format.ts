@@ -17,7 +17,8 @@
 import { crc32 } from "node:zlib";
 import { textOf, utf8, viewOf } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../base/levels.ts";
+import { HIGHEST_LEVEL } from "../../base/levels.ts";
+import { FIRST_LEVEL } from "../../base/stored_levels.ts";
 import { type Disk, type DiskFile, type ReadableFile, withFile } from "./disks/disk.ts";
 import { joinPath, TEMPORARY_SUFFIX } from "./directory/layout.ts";
 import { corrupt, readOrCorrupt } from "./recovery/corrupt_file.ts";

@@ -7,14 +7,14 @@
 
 import * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { levelOf } from "../../base/levels.ts";
 import {
   ADDED_PARTITIONS_LEVEL,
   COPARTITIONING_LEVEL,
   FIRST_LEVEL,
   LARGE_GROUPS_LEVEL,
   LATE_COPIES_LEVEL,
-  levelOf,
-} from "../../base/levels.ts";
+} from "../../base/stored_levels.ts";
 import { mixOf } from "../../base/encoding/mix.ts";
 import { type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";

@@ -5,7 +5,7 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { COORDINATOR_LEVEL } from "../../base/levels.ts";
+import { COORDINATOR_LEVEL } from "../../base/stored_levels.ts";
 import { mixOf } from "../../base/encoding/mix.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import { catchRefusal, decodeCommand, isOffsetCommand } from "../../partition/commands.ts";

@@ -9,7 +9,7 @@
 
 import * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { OFFSET_ORDER_LEVEL, TRANSACTION_TICKETS_LEVEL } from "../../base/levels.ts";
+import { OFFSET_ORDER_LEVEL, TRANSACTION_TICKETS_LEVEL } from "../../base/stored_levels.ts";
 import { mixOf } from "../../base/encoding/mix.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import { responseCodec } from "../../partition/commands.ts";

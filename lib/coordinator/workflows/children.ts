@@ -3,7 +3,7 @@
  * were sent and how they ended, and passes cancellations on to them.
  */
 
-import { CHILD_TIMEOUTS_LEVEL, REPAIRABLE_CHILDREN_LEVEL } from "../../base/levels.ts";
+import { CHILD_TIMEOUTS_LEVEL, REPAIRABLE_CHILDREN_LEVEL } from "../../base/stored_levels.ts";
 import {
   type ChildEnding,
   type ChildEntry,

@@ -4,7 +4,7 @@
  */
 
 import { utf8 } from "../../base/encoding/bytes.ts";
-import { DEAD_CHILDREN_LEVEL } from "../../base/levels.ts";
+import { DEAD_CHILDREN_LEVEL } from "../../base/stored_levels.ts";
 import type { SentMessage } from "../../protocol/jobs/job_messages.ts";
 import type { ResultOutcome } from "../../protocol/jobs/job_results.ts";
 import type { SharePartition } from "../jobs/table/work_group.ts";

@@ -15,7 +15,7 @@ import {
   type StoredSignal,
 } from "../../protocol/jobs/job_steps.ts";
 import { type ParentLink, parentLink } from "../../protocol/jobs/parent_link.ts";
-import { WORKFLOWS_LEVEL } from "../../base/levels.ts";
+import { WORKFLOWS_LEVEL } from "../../base/stored_levels.ts";
 import { type EndMessage, type Lifetime, lifetimeField } from "../../protocol/jobs/job_versions.ts";
 import { bytesOfSent } from "../../protocol/jobs/job_messages.ts";
 import { STEP_BYTES } from "../../protocol/jobs/record_limit.ts";

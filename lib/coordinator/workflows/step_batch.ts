@@ -10,7 +10,7 @@ import {
   SAVE_MESSAGES_LEVEL,
   WORKFLOW_VERSIONS_LEVEL,
   WORKFLOWS_LEVEL,
-} from "../../base/levels.ts";
+} from "../../base/stored_levels.ts";
 import { storedLogTime } from "../../base/time/time_kinds.ts";
 import { sentMessage } from "../../protocol/jobs/job_messages.ts";
 import {

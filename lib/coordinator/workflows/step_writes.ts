@@ -3,7 +3,7 @@
  * its record.
  */
 
-import { STABLE_SENT_KEYS_LEVEL } from "../../base/levels.ts";
+import { STABLE_SENT_KEYS_LEVEL } from "../../base/stored_levels.ts";
 import { MAX_JOB_TIME_MS } from "../../protocol/jobs/delays.ts";
 import type { SentMessage } from "../../protocol/jobs/job_messages.ts";
 import type { Change } from "../jobs/table/changes.ts";

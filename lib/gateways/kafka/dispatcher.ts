@@ -5,7 +5,8 @@
 
 import { releaseBuffer } from "../../base/encoding/buffer_pool.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../base/levels.ts";
+import { HIGHEST_LEVEL } from "../../base/levels.ts";
+import { FIRST_LEVEL } from "../../base/stored_levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { ClientOrigin } from "../../consensus/net/addresses/client_origin.ts";
 import { CLUSTER } from "../../protocol/access/access.ts";

@@ -6,7 +6,7 @@
 
 import * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { BACKUP_ROUTINE_LEVEL } from "../../base/levels.ts";
+import { BACKUP_ROUTINE_LEVEL } from "../../base/stored_levels.ts";
 import { change } from "./command.ts";
 
 export const setBackupRoutine = change({

@@ -16,7 +16,7 @@ import {
   CLOSED_CLUSTERS_LEVEL,
   COMBINED_SERVERS_LEVEL,
   PUBLIC_ADDRESSES_LEVEL,
-} from "../../base/levels.ts";
+} from "../../base/stored_levels.ts";
 import { serverFields } from "../../protocol/method.ts";
 import { nodeNumbers } from "../../protocol/mod.ts";
 import { change, command, leaderChange } from "./command.ts";

@@ -12,7 +12,8 @@
 
 import * as t from "../../base/encoding/codec.ts";
 import { errorFromWire, errorToWire, TrilogError, type WireError } from "../../base/errors.ts";
-import { FIRST_LEVEL, levelTooLowError, REPEATED_CHECKS_LEVEL } from "../../base/levels.ts";
+import { levelTooLowError } from "../../base/levels.ts";
+import { FIRST_LEVEL, REPEATED_CHECKS_LEVEL } from "../../base/stored_levels.ts";
 import { type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import { packStandard } from "../../base/encoding/standard_msgpack.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";

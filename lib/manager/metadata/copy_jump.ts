@@ -5,7 +5,7 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { COPY_JUMP_LEVEL } from "../../base/levels.ts";
+import { COPY_JUMP_LEVEL } from "../../base/stored_levels.ts";
 import { laterRange, movedToRange, rangeOf } from "../../protocol/topics/epoch_offsets.ts";
 import { change } from "./command.ts";
 import { skipVersions } from "./recovery_skip.ts";

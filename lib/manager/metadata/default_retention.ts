@@ -5,7 +5,7 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { DEFAULT_RETENTION_LEVEL } from "../../base/levels.ts";
+import { DEFAULT_RETENTION_LEVEL } from "../../base/stored_levels.ts";
 import { leaderChange } from "./command.ts";
 
 export const setDefaultRetention = leaderChange({

@@ -7,7 +7,7 @@
 
 import * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { LEADER_RACK_LEVEL } from "../../base/levels.ts";
+import { LEADER_RACK_LEVEL } from "../../base/stored_levels.ts";
 import { limits } from "../../base/limits.ts";
 import { setLeaderRackMethod } from "../../protocol/cluster/maintenance.ts";
 import { change, leaderChange } from "./command.ts";

@@ -11,12 +11,8 @@
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
 import { concatBytes, utf8 } from "../../base/encoding/bytes.ts";
-import {
-  BACKDATED_STATE_LEVEL,
-  FIRST_LEVEL,
-  LATE_COPIES_LEVEL,
-  levelOf,
-} from "../../base/levels.ts";
+import { levelOf } from "../../base/levels.ts";
+import { BACKDATED_STATE_LEVEL, FIRST_LEVEL, LATE_COPIES_LEVEL } from "../../base/stored_levels.ts";
 import { limits } from "../../base/limits.ts";
 import { mixOf } from "../../base/encoding/mix.ts";
 import { pack, type Packable, packListHead, unpack } from "../../base/encoding/msgpack.ts";

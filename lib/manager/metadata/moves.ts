@@ -7,7 +7,8 @@
 
 import * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { levelOf, MIN_REPLICAS_LEVEL, REPLICA_COUNT_LEVEL } from "../../base/levels.ts";
+import { levelOf } from "../../base/levels.ts";
+import { MIN_REPLICAS_LEVEL, REPLICA_COUNT_LEVEL } from "../../base/stored_levels.ts";
 import { isValidName, limits } from "../../base/limits.ts";
 import { movePartitionMethod } from "../../protocol/metadata.ts";
 import { hasDesiredVoters } from "../../protocol/cluster/voters.ts";

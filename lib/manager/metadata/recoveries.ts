@@ -19,7 +19,8 @@
 
 import type * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { levelOf, SALVAGE_LEVEL } from "../../base/levels.ts";
+import { levelOf } from "../../base/levels.ts";
+import { SALVAGE_LEVEL } from "../../base/stored_levels.ts";
 import { limits } from "../../base/limits.ts";
 import { isNextRange, nextEpochOffset } from "../../protocol/topics/epoch_offsets.ts";
 import { recoverPartitionMethod } from "../../protocol/cluster/maintenance.ts";

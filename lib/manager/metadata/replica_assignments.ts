@@ -5,7 +5,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { REPLICA_ASSIGNMENTS_LEVEL } from "../../base/levels.ts";
+import { REPLICA_ASSIGNMENTS_LEVEL } from "../../base/stored_levels.ts";
 import { isValidName } from "../../base/limits.ts";
 import {
   addAssignedPartitionsMethod,

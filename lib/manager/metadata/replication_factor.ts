@@ -6,7 +6,7 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { MIN_REPLICAS_LEVEL } from "../../base/levels.ts";
+import { MIN_REPLICAS_LEVEL } from "../../base/stored_levels.ts";
 import { limits } from "../../base/limits.ts";
 import { leaderChange } from "./command.ts";
 import { countServers } from "./placement.ts";

@@ -9,7 +9,8 @@
 
 import * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { KEPT_REQUESTS_LEVEL, levelOf } from "../../base/levels.ts";
+import { levelOf } from "../../base/levels.ts";
+import { KEPT_REQUESTS_LEVEL } from "../../base/stored_levels.ts";
 import { limits } from "../../base/limits.ts";
 import { RecentRequests } from "../../base/collections/recent_requests.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";

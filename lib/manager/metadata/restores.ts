@@ -10,7 +10,7 @@ import {
   CLOSED_CLUSTERS_LEVEL,
   RESTORE_ORIGINS_LEVEL,
   RESUMABLE_RESTORES_LEVEL,
-} from "../../base/levels.ts";
+} from "../../base/stored_levels.ts";
 import { limits } from "../../base/limits.ts";
 import {
   createClosedTopicMethod,

@@ -7,7 +7,7 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { DEFAULT_RETENTION_LEVEL, MIN_REPLICAS_LEVEL } from "../../base/levels.ts";
+import { DEFAULT_RETENTION_LEVEL, MIN_REPLICAS_LEVEL } from "../../base/stored_levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import { historySample } from "../../protocol/cluster/history.ts";

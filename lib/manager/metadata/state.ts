@@ -6,7 +6,7 @@
 
 import { assert } from "../../base/assert.ts";
 import * as t from "../../base/encoding/codec.ts";
-import { COMBINED_SERVERS_LEVEL, PUBLIC_ADDRESSES_LEVEL } from "../../base/levels.ts";
+import { COMBINED_SERVERS_LEVEL, PUBLIC_ADDRESSES_LEVEL } from "../../base/stored_levels.ts";
 import { limits } from "../../base/limits.ts";
 import { partitionFields } from "../../protocol/method.ts";
 import {

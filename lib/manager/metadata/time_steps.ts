@@ -1,7 +1,7 @@
 /** MACHINE. This module keeps a time step (`base/time/time_step.ts`) from aging the ids of requests. */
 
 import * as t from "../../base/encoding/codec.ts";
-import { BACKDATED_STATE_LEVEL } from "../../base/levels.ts";
+import { BACKDATED_STATE_LEVEL } from "../../base/stored_levels.ts";
 import { change } from "./command.ts";
 
 /** The command does not change the metadata version. */

@@ -5,7 +5,7 @@
 
 import type { Decoded } from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { TOPIC_OPTIONS_LEVEL } from "../../base/levels.ts";
+import { TOPIC_OPTIONS_LEVEL } from "../../base/stored_levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
 import {

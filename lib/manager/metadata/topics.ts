@@ -4,7 +4,8 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { levelOf, WORKFLOWS_LEVEL } from "../../base/levels.ts";
+import { levelOf } from "../../base/levels.ts";
+import { WORKFLOWS_LEVEL } from "../../base/stored_levels.ts";
 import { argumentWord } from "../../base/text/shell_words.ts";
 import { isValidName, limits, NAME_RULE } from "../../base/limits.ts";
 import { alterTopicMethod, createTopicMethod, deleteTopicMethod } from "../../protocol/metadata.ts";

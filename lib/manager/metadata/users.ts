@@ -23,7 +23,7 @@ import {
 } from "../../protocol/users.ts";
 import { change } from "./command.ts";
 import { type MetadataState, type MetadataView, sortedValues } from "./state.ts";
-import { FIRST_LEVEL, STORE_LEVEL } from "../../base/levels.ts";
+import { FIRST_LEVEL, STORE_LEVEL } from "../../base/stored_levels.ts";
 
 /** The name of the counter that increases with every change to users. */
 export const USERS = "users";

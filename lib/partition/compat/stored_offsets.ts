@@ -11,7 +11,8 @@
 
 import * as t from "../../base/encoding/codec.ts";
 import { concatBytes } from "../../base/encoding/bytes.ts";
-import { COORDINATOR_LEVEL, levelOf } from "../../base/levels.ts";
+import { levelOf } from "../../base/levels.ts";
+import { COORDINATOR_LEVEL } from "../../base/stored_levels.ts";
 import { type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
 import { GroupOffsetTable } from "../offsets/committed_offsets.ts";

@@ -5,7 +5,7 @@
 
 import { assert } from "../../base/assert.ts";
 import { toTrilogError } from "../../base/errors.ts";
-import { HISTORY_FILES_LEVEL } from "../../base/levels.ts";
+import { HISTORY_FILES_LEVEL } from "../../base/stored_levels.ts";
 import type {
   HistoryMove,
   HistoryMoves,

@@ -8,7 +8,7 @@
 
 import * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { COORDINATOR_LEVEL, OFFSET_ORDER_LEVEL } from "../../base/levels.ts";
+import { COORDINATOR_LEVEL, OFFSET_ORDER_LEVEL } from "../../base/stored_levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { CommandOf, GroupResult } from "../commands.ts";

@@ -4,7 +4,7 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { BACKUP_ROUTINE_LEVEL } from "../../base/levels.ts";
+import { BACKUP_ROUTINE_LEVEL } from "../../base/stored_levels.ts";
 import { changed, commandMethod, readMethod } from "../method.ts";
 import { MANAGERS_CHANGE } from "../../base/requests/effects.ts";
 

@@ -20,7 +20,7 @@ import {
   RESTORED_IDS_LEVEL,
   RESTORED_STARTS_LEVEL,
   RESUMABLE_RESTORES_LEVEL,
-} from "../../base/levels.ts";
+} from "../../base/stored_levels.ts";
 import {
   batchMethod,
   changed,

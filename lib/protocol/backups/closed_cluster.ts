@@ -4,7 +4,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { CLOSED_CLUSTERS_LEVEL } from "../../base/levels.ts";
+import { CLOSED_CLUSTERS_LEVEL } from "../../base/stored_levels.ts";
 import { changed, method } from "../method.ts";
 import { harmlessBecause } from "../../base/requests/effects.ts";
 import { sentence, type Text } from "../../base/text/sentence.ts";

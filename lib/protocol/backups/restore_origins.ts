@@ -4,7 +4,7 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { RESTORE_ORIGINS_LEVEL } from "../../base/levels.ts";
+import { RESTORE_ORIGINS_LEVEL } from "../../base/stored_levels.ts";
 import { changed, method, readMethod } from "../method.ts";
 import { fencedBy } from "../../base/requests/effects.ts";
 

@@ -4,7 +4,7 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { DISK_USAGE_LEVEL } from "../../base/levels.ts";
+import { DISK_USAGE_LEVEL } from "../../base/stored_levels.ts";
 import { limits } from "../../base/limits.ts";
 
 /** Both fields are null if the broker has not reported them, or if its disk has no fixed size. */

@@ -4,7 +4,7 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { HISTORY_LEVEL } from "../../base/levels.ts";
+import { HISTORY_LEVEL } from "../../base/stored_levels.ts";
 import { readMethod } from "../method.ts";
 
 export const historySample = t.record({

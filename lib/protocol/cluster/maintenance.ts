@@ -9,7 +9,7 @@ import {
   LEADER_RACK_LEVEL,
   REPLICA_COUNT_LEVEL,
   SALVAGE_LEVEL,
-} from "../../base/levels.ts";
+} from "../../base/stored_levels.ts";
 import {
   changed,
   commandMethod,

@@ -3,7 +3,7 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { REPLICA_ASSIGNMENTS_LEVEL } from "../../base/levels.ts";
+import { REPLICA_ASSIGNMENTS_LEVEL } from "../../base/stored_levels.ts";
 import { changed, commandMethod, withConclusive } from "../method.ts";
 import { createConfiguredTopicMethod } from "../topics/topic_options.ts";
 import { MANAGERS_CHANGE } from "../../base/requests/effects.ts";

@@ -9,7 +9,7 @@ import {
   LEADER_RACK_LEVEL,
   REPLICA_COUNT_LEVEL,
   RESUMABLE_RESTORES_LEVEL,
-} from "../../base/levels.ts";
+} from "../../base/stored_levels.ts";
 import { limits } from "../../base/limits.ts";
 import { diskUsageFields } from "./disk_room.ts";
 import { queryMethod } from "../metadata.ts";

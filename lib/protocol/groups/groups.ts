@@ -5,7 +5,7 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { ADDED_PARTITIONS_LEVEL, STATIC_MEMBERS_LEVEL } from "../../base/levels.ts";
+import { ADDED_PARTITIONS_LEVEL, STATIC_MEMBERS_LEVEL } from "../../base/stored_levels.ts";
 import { queryMethod } from "../metadata.ts";
 import {
   commandMethod,

@@ -11,7 +11,7 @@ import {
   REPEATED_CHECKS_LEVEL,
   STATIC_MEMBERS_LEVEL,
   SYNC_GROUP_CHECKS_LEVEL,
-} from "../../base/levels.ts";
+} from "../../base/stored_levels.ts";
 import { withOptional } from "./groups.ts";
 import {
   method,

@@ -5,7 +5,7 @@
 
 import * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { COORDINATOR_LEVEL } from "../../base/levels.ts";
+import { COORDINATOR_LEVEL } from "../../base/stored_levels.ts";
 import { counted } from "../../base/text/units.ts";
 import { partitionFields, readMethod } from "../method.ts";
 import { argumentWord } from "../../base/text/shell_words.ts";

@@ -4,7 +4,7 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { DEFERRED_HISTORY_LEVEL } from "../../base/levels.ts";
+import { DEFERRED_HISTORY_LEVEL } from "../../base/stored_levels.ts";
 import { harmlessBecause } from "../../base/requests/effects.ts";
 import { method, partitionFields, readMethod } from "../method.ts";
 

@@ -4,7 +4,7 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { JOB_IDS_LEVEL, MERGED_REQUESTS_LEVEL, TICK_GAPS_LEVEL } from "../../base/levels.ts";
+import { JOB_IDS_LEVEL, MERGED_REQUESTS_LEVEL, TICK_GAPS_LEVEL } from "../../base/stored_levels.ts";
 import { batchMethod, method, partitionFields, readMethod } from "../method.ts";
 import { administrative, APPEND, deduplicatedBy, fencedBy } from "../../base/requests/effects.ts";
 

@@ -1,7 +1,7 @@
 /** PURE. This module declares the method that lists the keys of a work group's jobs. */
 
 import * as t from "../../base/encoding/codec.ts";
-import { PER_KEY_LEVEL } from "../../base/levels.ts";
+import { PER_KEY_LEVEL } from "../../base/stored_levels.ts";
 import { partitionFields, readMethod, type ResponseOf } from "../method.ts";
 
 export const MAX_LISTED_KEYS = 1_000;

@@ -6,7 +6,7 @@
 import { utf8, utf8Length } from "../../base/encoding/bytes.ts";
 import * as t from "../../base/encoding/codec.ts";
 import { exceedsJsonLimits } from "../../base/encoding/json.ts";
-import { DEBOUNCE_LEVEL, JOB_HISTORY_LEVEL, JOB_RESULTS_LEVEL } from "../../base/levels.ts";
+import { DEBOUNCE_LEVEL, JOB_HISTORY_LEVEL, JOB_RESULTS_LEVEL } from "../../base/stored_levels.ts";
 import { failedAttempt, JOB_STATES } from "./jobs.ts";
 import { method, partitionFields, readMethod, type RequestOf } from "../method.ts";
 import { imitationField, restartsField } from "./reruns.ts";

@@ -14,7 +14,7 @@ import {
   SAVE_MESSAGES_LEVEL,
   WORKFLOW_VERSIONS_LEVEL,
   WORKFLOWS_LEVEL,
-} from "../../base/levels.ts";
+} from "../../base/stored_levels.ts";
 import { sentMessage } from "./job_messages.ts";
 import { pinnedAddress, RESULT_OUTCOMES } from "./job_results.ts";
 import { method, partitionFields, readMethod, type RequestOf, type ResponseOf } from "../method.ts";

@@ -1,7 +1,7 @@
 /** PURE. This module declares what lets the job of a workflow outlive the releases of its code. */
 
 import * as t from "../../base/encoding/codec.ts";
-import { AWAITED_JOBS_LEVEL, WORKFLOW_VERSIONS_LEVEL } from "../../base/levels.ts";
+import { AWAITED_JOBS_LEVEL, WORKFLOW_VERSIONS_LEVEL } from "../../base/stored_levels.ts";
 import { partitionFields, readMethod, type ResponseOf } from "../method.ts";
 import { sentMessage } from "./job_messages.ts";
 import { utf8Length } from "../../base/encoding/bytes.ts";

@@ -17,7 +17,7 @@ import {
   START_TIMES_LEVEL,
   WORKFLOW_VERSIONS_LEVEL,
   WORKFLOWS_LEVEL,
-} from "../../base/levels.ts";
+} from "../../base/stored_levels.ts";
 import { obstacleField } from "./job_versions.ts";
 import { method, partitionFields, readMethod, type RequestOf } from "../method.ts";
 import { PRIORITIES, settingsUpdate } from "./work.ts";

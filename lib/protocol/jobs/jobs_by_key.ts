@@ -5,7 +5,7 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { KEY_FILTER_LEVEL } from "../../base/levels.ts";
+import { KEY_FILTER_LEVEL } from "../../base/stored_levels.ts";
 import { expectedJobs, jobState, listedJob } from "./jobs.ts";
 import { partitionFields, readMethod, type RequestOf } from "../method.ts";
 

@@ -4,7 +4,7 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { LARGE_VALUES_LEVEL } from "../../base/levels.ts";
+import { LARGE_VALUES_LEVEL } from "../../base/stored_levels.ts";
 import { DEFAULT_LIMITS } from "../../base/server_limits.ts";
 
 export const LARGE_VALUES = { since: LARGE_VALUES_LEVEL, act: "use large values" } as const;

@@ -1,7 +1,11 @@
 /** PURE. This module defines what clients and coordinators share about jobs that are run again. */
 
 import * as t from "../../base/encoding/codec.ts";
-import { RETIRED_JOBS_LEVEL, WORKFLOW_VERSIONS_LEVEL, WORKFLOWS_LEVEL } from "../../base/levels.ts";
+import {
+  RETIRED_JOBS_LEVEL,
+  WORKFLOW_VERSIONS_LEVEL,
+  WORKFLOWS_LEVEL,
+} from "../../base/stored_levels.ts";
 import { method, partitionFields } from "../method.ts";
 import { COPY_GROUP_HEADER, type Header, ONLY_GROUP_HEADER, onlyGroupOf } from "./only_group.ts";
 import { ID_HEADER } from "./job_ids.ts";

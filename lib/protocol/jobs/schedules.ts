@@ -7,7 +7,7 @@
 import { utf8 } from "../../base/encoding/bytes.ts";
 import * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { LATE_COPIES_LEVEL, SCHEDULES_LEVEL } from "../../base/levels.ts";
+import { LATE_COPIES_LEVEL, SCHEDULES_LEVEL } from "../../base/stored_levels.ts";
 import { groupedNumber } from "../../base/text/units.ts";
 import { partitionRef } from "../coordinators.ts";
 import { method, partitionFields, readMethod } from "../method.ts";

@@ -6,7 +6,7 @@
 
 import * as t from "../../base/encoding/codec.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { SQS_LEVEL } from "../../base/levels.ts";
+import { SQS_LEVEL } from "../../base/stored_levels.ts";
 import { method, partitionFields, readMethod } from "../method.ts";
 import { COORDINATOR_CHANGE, fencedBy, unprotected } from "../../base/requests/effects.ts";
 import { joined, sentence } from "../../base/text/sentence.ts";

@@ -11,7 +11,7 @@ import {
   JSON_SPACING_LEVEL,
   RETIRED_JOBS_LEVEL,
   WORKFLOWS_LEVEL,
-} from "../../base/levels.ts";
+} from "../../base/stored_levels.ts";
 import { historyGap } from "../jobs/job_history.ts";
 import { contentFields } from "../jobs/job_messages.ts";
 import { STATUS_STATES } from "../jobs/job_results.ts";

@@ -13,7 +13,7 @@ import {
   LARGE_BATCHES_LEVEL,
   TOPIC_OPTIONS_LEVEL,
   WORKFLOWS_LEVEL,
-} from "../../base/levels.ts";
+} from "../../base/stored_levels.ts";
 import { consistency, createTopicMethod, type TopicSettings } from "../metadata.ts";
 import { changed, commandMethod, readMethod, withConclusive } from "../method.ts";
 import { MANAGERS_CHANGE } from "../../base/requests/effects.ts";

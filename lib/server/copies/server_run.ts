@@ -4,7 +4,8 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { COPY_JUMP_LEVEL, HIGHEST_LEVEL, levelOf } from "../../base/levels.ts";
+import { HIGHEST_LEVEL, levelOf } from "../../base/levels.ts";
+import { COPY_JUMP_LEVEL } from "../../base/stored_levels.ts";
 import type { Logger } from "../../base/logging/logger.ts";
 import { labelledMetric } from "../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../base/metrics.ts";

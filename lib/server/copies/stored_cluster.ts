@@ -3,7 +3,7 @@
  * any change, and as far as it is intact, because a copy may be torn.
  */
 
-import { COORDINATOR_LEVEL, FIRST_LEVEL } from "../../base/levels.ts";
+import { COORDINATOR_LEVEL, FIRST_LEVEL } from "../../base/stored_levels.ts";
 import { AppliedState } from "../../consensus/multiraft/applied_state.ts";
 import { restoreState } from "../../consensus/multiraft/snapshots/state_stream.ts";
 import { SessionMachine } from "../../consensus/node/sessions.ts";

@@ -4,7 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { kvApp } from "../../../lib/apps/kv/application.ts";
 import { KvMachine } from "../../../lib/apps/kv/machine.ts";
 import { equalBytes } from "../../../lib/base/encoding/bytes.ts";
-import { EVICTED_KEYS_LEVEL, REVISION_GAPS_LEVEL } from "../../../lib/base/levels.ts";
+import { EVICTED_KEYS_LEVEL, REVISION_GAPS_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 

@@ -9,7 +9,11 @@ import { MachineAdapter } from "../../../lib/apps/library/adapter.ts";
 import { encodeCommand } from "../../../lib/apps/library/commands.ts";
 import { encodeItem } from "../../../lib/apps/library/snapshot_values.ts";
 import { toText } from "../../../lib/apps/library/values.ts";
-import { EIGHTH_LEVEL, FIRST_LEVEL, SNAPSHOT_VALUES_LEVEL } from "../../../lib/base/levels.ts";
+import {
+  EIGHTH_LEVEL,
+  FIRST_LEVEL,
+  SNAPSHOT_VALUES_LEVEL,
+} from "../../../lib/base/stored_levels.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { simulate } from "../../../lib/verify/machines/mod.ts";
 import { hasSources, LEVEL_8_RELEASE, sourcesOf } from "../../releases/builds.ts";

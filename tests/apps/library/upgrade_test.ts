@@ -1,7 +1,8 @@
 /** These tests raise a library's cluster from the feature level of release 0.9.0. */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { EIGHTH_LEVEL, HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
+import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
+import { EIGHTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { failure } from "./cluster.ts";
 import { VirtualMembers } from "./virtual_members.ts";
 import { addressOf } from "./virtual_options.ts";

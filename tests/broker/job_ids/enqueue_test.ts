@@ -1,7 +1,7 @@
 /** These tests check `client.enqueue` and the lookup of job ids, on a virtual cluster. */
 
 import { assertEquals, assertMatch, assertThrows } from "@std/assert";
-import { SECOND_LEVEL } from "../../../lib/base/levels.ts";
+import { SECOND_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { encodeJob } from "../../../lib/client/jobs/enqueue.ts";
 import type { EnqueueOptions } from "../../../lib/client/jobs/enqueue_options.ts";
 import { formatJobAddress, parseJobAddress } from "../../../lib/protocol/jobs/job_address.ts";

@@ -9,7 +9,7 @@ import {
   LATE_COPIES_LEVEL,
   SECOND_LEVEL,
   THIRD_LEVEL,
-} from "../../../lib/base/levels.ts";
+} from "../../../lib/base/stored_levels.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../../../lib/protocol/batch/batch_header.ts";
 import { idHashOf } from "../../../lib/client/jobs/job_ids.ts";

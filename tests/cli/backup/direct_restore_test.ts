@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { concatBytes } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { EIGHTH_LEVEL } from "../../../lib/base/levels.ts";
+import { EIGHTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { encodePart, type Part, readBackup } from "../../../lib/cli/backup/backup_file.ts";
 import { BackupInput, readBeginning, readStream } from "../../../lib/cli/backup/backup_stream.ts";
 import {

@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { concatBytes } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { EIGHTH_LEVEL, LARGE_VALUES_LEVEL } from "../../../lib/base/levels.ts";
+import { EIGHTH_LEVEL, LARGE_VALUES_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { backUp } from "../../../lib/cli/backup/backup.ts";
 import { levelOfBackup, readBackup } from "../../../lib/cli/backup/backup_file.ts";
 import { BackupInput } from "../../../lib/cli/backup/backup_stream.ts";

@@ -4,7 +4,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { sleep } from "../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { QUIESCENT_READS_LEVEL, QUIESCENT_WRITES_LEVEL } from "../../../lib/base/levels.ts";
+import { QUIESCENT_READS_LEVEL, QUIESCENT_WRITES_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { FrameKind } from "../../../lib/consensus/multiraft/frames.ts";
 import { MAX_UNANNOUNCED_ENTRIES } from "../../../lib/consensus/multiraft/idle/quiescent_writes.ts";
 import { raiseGroupLevel } from "../../../lib/consensus/multiraft/raise_level.ts";

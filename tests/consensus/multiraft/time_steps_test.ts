@@ -1,7 +1,7 @@
 /** These tests check how a process records time steps, and what state machines do with them. */
 
 import { assertEquals } from "@std/assert";
-import { BACKDATED_STATE_LEVEL } from "../../../lib/base/levels.ts";
+import { BACKDATED_STATE_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { ClusterTime } from "../../../lib/consensus/multiraft/time/cluster_time.ts";
 import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../../../lib/protocol/batch/batch_header.ts";
 import { createTopic } from "../../../lib/manager/metadata/topics.ts";

@@ -5,7 +5,7 @@
 
 import { assertEquals } from "@std/assert";
 import { textOf } from "../../../lib/base/encoding/bytes.ts";
-import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
+import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { MembershipState } from "../../../lib/coordinator/consumer_groups/membership_state.ts";
 import { groupOf } from "../../manager/metadata/fixture.ts";
 import { GroupCluster } from "./group_cluster.ts";

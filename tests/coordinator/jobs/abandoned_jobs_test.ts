@@ -1,7 +1,7 @@
 /** These tests check what happens to a job during which a `for await` loop is left. */
 
 import { assertEquals } from "@std/assert";
-import { SECOND_LEVEL } from "../../../lib/base/levels.ts";
+import { SECOND_LEVEL } from "../../../lib/base/stored_levels.ts";
 import type { Job } from "../../../lib/client/workers/job.ts";
 import { HandlerWorld } from "./handler_world.ts";
 

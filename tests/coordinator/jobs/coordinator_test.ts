@@ -6,7 +6,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { equalBytes } from "../../../lib/base/encoding/bytes.ts";
 import { sleep } from "../../../lib/base/time/clock.ts";
-import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
+import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { toTrilogError } from "../../../lib/base/errors.ts";
 import { DEFAULT_WORK_SETTINGS } from "../../../lib/coordinator/jobs/work_rules.ts";

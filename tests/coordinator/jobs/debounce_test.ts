@@ -2,7 +2,8 @@
 
 import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { sleep } from "../../../lib/base/time/clock.ts";
-import { FOURTH_LEVEL, HIGHEST_LEVEL, SIXTH_LEVEL } from "../../../lib/base/levels.ts";
+import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
+import { FOURTH_LEVEL, SIXTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { KeyLocks } from "../../../lib/coordinator/jobs/dispatch/key_locks.ts";
 import { maySupersede } from "../../../lib/coordinator/jobs/superseding.ts";
 import { decodeChanges, encodeChanges } from "../../../lib/coordinator/jobs/table/changes.ts";

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { textOf, utf8 } from "../../../lib/base/encoding/bytes.ts";
-import { SECOND_LEVEL } from "../../../lib/base/levels.ts";
+import { SECOND_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { BatchBuilder } from "../../../lib/protocol/batch/batch_writer.ts";
 import { GroupMachine } from "../../../lib/coordinator/machine.ts";

@@ -1,7 +1,7 @@
 /** These tests set, change and remove the settings `perKey`, `debounce` and `history`. */
 
 import { assertEquals, assertRejects, assertStringIncludes, assertThrows } from "@std/assert";
-import { FOURTH_LEVEL } from "../../../lib/base/levels.ts";
+import { FOURTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { featureOptionsOf } from "../../../lib/cli/group/feature_flags.ts";
 import { settingsLines } from "../../../lib/cli/group/work_view.ts";
 import { MIN_ITERATIONS } from "../../../lib/consensus/net/handshake/credentials.ts";

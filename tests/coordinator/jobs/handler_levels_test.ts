@@ -1,7 +1,7 @@
 /** This test runs a handler against servers that support only feature level 2, on virtual time. */
 
 import { assertEquals } from "@std/assert";
-import { SECOND_LEVEL } from "../../../lib/base/levels.ts";
+import { SECOND_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { describeWork } from "../../../lib/client/jobs/work_groups.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 

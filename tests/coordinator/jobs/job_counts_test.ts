@@ -2,7 +2,8 @@
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { HIGHEST_LEVEL, SECOND_LEVEL } from "../../../lib/base/levels.ts";
+import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
+import { SECOND_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { callCoordinatorOf } from "../../../lib/client/connection/coordinators.ts";
 import { describeWork } from "../../../lib/client/jobs/work_groups.ts";
 import { levelMethod } from "../../../lib/manager/cluster_level.ts";

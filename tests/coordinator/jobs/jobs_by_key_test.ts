@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { textOf, utf8 } from "../../../lib/base/encoding/bytes.ts";
-import { FOURTH_LEVEL } from "../../../lib/base/levels.ts";
+import { FOURTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { PermanentError, TrilogError } from "../../../lib/client/mod.ts";
 import { listJobsByKey } from "../../../lib/coordinator/jobs/search/key_search.ts";
 import { World } from "../../support/backup_world.ts";

@@ -4,7 +4,7 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
+import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { UNCHANGED_SETTINGS, type WorkJob } from "../../../lib/protocol/jobs/work.ts";
 import { findTables } from "../../verify/year/measurement.ts";
 import { ask, filled, offsetsOf, resultOf, TAKE, WorkWorld } from "./work_world.ts";

@@ -1,7 +1,7 @@
 /** These tests check prefetched jobs, and the jobs whose leases have expired, called suspects. */
 
 import { assert, assertEquals } from "@std/assert";
-import { SECOND_LEVEL } from "../../../lib/base/levels.ts";
+import { SECOND_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { filled, offsetsOf, TAKE, TestWorker, type WorkWorld } from "./work_world.ts";
 
 const LEASE_MS = 2_000;

@@ -3,7 +3,7 @@
 import { assertEquals, assertNotEquals, assertThrows } from "@std/assert";
 import { hexOf } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
+import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { pack } from "../../../lib/base/encoding/msgpack.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import {

@@ -1,12 +1,8 @@
 /** These tests check which jobs lose an attempt when their deliveries end without a report. */
 
 import { assertEquals } from "@std/assert";
-import {
-  FOURTH_LEVEL,
-  HIGHEST_LEVEL,
-  SECOND_LEVEL,
-  THIRD_LEVEL,
-} from "../../../lib/base/levels.ts";
+import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
+import { FOURTH_LEVEL, SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { HandlerWorld } from "./handler_world.ts";
 import { ask, filled, offsetsOf, TAKE, TestWorker, type WorkWorld } from "./work_world.ts";

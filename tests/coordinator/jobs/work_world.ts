@@ -5,7 +5,7 @@
 
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { sleep } from "../../../lib/base/time/clock.ts";
-import { THIRD_LEVEL } from "../../../lib/base/levels.ts";
+import { THIRD_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { BatchRecord } from "../../../lib/protocol/batch/batch_reader.ts";

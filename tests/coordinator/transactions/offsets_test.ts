@@ -4,7 +4,7 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
+import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { type CoordinatorCommand, encodeCommand } from "../../../lib/coordinator/commands.ts";
 import { holdOffsetsResponse } from "../../../lib/coordinator/transactions/pending_offsets.ts";
 import { GroupMachine } from "../../../lib/coordinator/machine.ts";

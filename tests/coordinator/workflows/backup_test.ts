@@ -1,7 +1,7 @@
 /** These tests produce the orders of events that could break a backup or a restore of steps. */
 
 import { assertEquals, assertMatch, assertThrows } from "@std/assert";
-import { THIRD_LEVEL } from "../../../lib/base/levels.ts";
+import { THIRD_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { BackupWriter, readBackup } from "../../../lib/cli/backup/backup_file.ts";
 import { checkRestorable } from "../../../lib/cli/backup/restore_plan.ts";
 import { abandonRestore } from "../../../lib/cli/backup/restore_resumable.ts";

@@ -1,7 +1,7 @@
 /** These tests check that a job consumes, refuses or reports each signal. */
 
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { EIGHTH_LEVEL } from "../../../lib/base/levels.ts";
+import { EIGHTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { partsOf } from "../../../lib/cli/inspect/state.ts";
 import { historyLines, historyObject } from "../../../lib/cli/job/job_history.ts";
 import { PermanentError } from "../../../lib/client/mod.ts";

@@ -4,7 +4,8 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { HIGHEST_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
+import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
+import { THIRD_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { MICROTASK_TURNS } from "../../../lib/verify/sim/deployment/deployment.ts";
 import { servers } from "../../../lib/verify/sim/mix/cluster_plan.ts";

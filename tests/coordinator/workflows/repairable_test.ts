@@ -1,7 +1,7 @@
 /** These tests check parents that wait for their dead children. */
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { FIFTH_LEVEL } from "../../../lib/base/levels.ts";
+import { FIFTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { CHILD_CHECK_MS } from "../../../lib/coordinator/workflows/child_checks.ts";
 import { runJob } from "../../../lib/client/testing/run_job.ts";
 import { World } from "../../support/backup_world.ts";

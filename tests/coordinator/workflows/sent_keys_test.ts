@@ -2,7 +2,7 @@
 
 import { assertEquals, assertNotEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
-import { FIFTH_LEVEL, FOURTH_LEVEL } from "../../../lib/base/levels.ts";
+import { FIFTH_LEVEL, FOURTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { idempotencyKeyOf } from "../../../lib/protocol/jobs/idempotency_key.ts";
 import { asDelivered, sentOriginOf, withOrigins } from "../../../lib/protocol/jobs/sent_origin.ts";
 import { bytesOfSent, childHeaderIn, MAX_SENT_BYTES } from "../../../lib/protocol/mod.ts";

@@ -1,7 +1,7 @@
 /** These tests check what the servers store and decide about the steps of a workflow, through HTTP. */
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { SIXTH_LEVEL } from "../../../lib/base/levels.ts";
+import { SIXTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { RestWorld, SEND, WORK } from "../../gateways/http/rest_world.ts";
 
 const GROUP = "/groups/senders";

@@ -1,7 +1,7 @@
 /** These tests check that a backup keeps what jobs carry across releases and restarts. */
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { SEVENTH_LEVEL } from "../../../lib/base/levels.ts";
+import { SEVENTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { partsOf } from "../../../lib/cli/inspect/state.ts";
 import { PermanentError } from "../../../lib/client/mod.ts";
 import { ONE_SERVER, World } from "../../support/backup_world.ts";

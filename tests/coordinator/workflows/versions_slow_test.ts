@@ -1,7 +1,7 @@
 /** These tests deploy releases of a workflow while its jobs are unfinished. */
 
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
-import { SEVENTH_LEVEL } from "../../../lib/base/levels.ts";
+import { SEVENTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { PermanentError } from "../../../lib/client/mod.ts";
 import { ReplayError, replayJobs } from "../../../lib/client/testing/mod.ts";
 import { failure, scenario } from "../jobs/results/scenario.ts";

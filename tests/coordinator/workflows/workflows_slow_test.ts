@@ -2,7 +2,7 @@
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { assertEquals, assertMatch, assertThrows } from "@std/assert";
-import { SIXTH_LEVEL } from "../../../lib/base/levels.ts";
+import { SIXTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { PermanentError, StepError } from "../../../lib/client/mod.ts";
 import { failure, scenario, schema, smallScenario } from "../jobs/results/scenario.ts";
 

@@ -5,7 +5,7 @@
 
 import { assert, assertAlmostEquals, assertEquals, assertStringIncludes } from "@std/assert";
 import { ClientClosedError, type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
-import { FIRST_LEVEL } from "../../../lib/base/levels.ts";
+import { FIRST_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import type { Declaration } from "../../../lib/gateways/http/schema/declaration.ts";
 import { REFERENCE, type RouteName, ROUTES } from "../../../lib/gateways/http/schema/reference.ts";

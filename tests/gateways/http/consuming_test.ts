@@ -1,7 +1,7 @@
 /** These tests check the HTTP routes of consumers, including retries and concurrent requests. */
 
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
-import { FIRST_LEVEL } from "../../../lib/base/levels.ts";
+import { FIRST_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { deleteBefore } from "../../../lib/broker/retention/retention.ts";

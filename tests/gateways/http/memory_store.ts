@@ -4,7 +4,7 @@ import { KvMachine } from "../../../lib/apps/kv/machine.ts";
 import { WatchService } from "../../../lib/apps/kv/watch_service.ts";
 import type { Clock } from "../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { THIRD_LEVEL } from "../../../lib/base/levels.ts";
+import { THIRD_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { pack, type Packable, unpack } from "../../../lib/base/encoding/msgpack.ts";
 import { StoreRequests } from "../../../lib/client/store/kv.ts";
 import type { StoreBackend } from "../../../lib/client/store/kv_calls.ts";

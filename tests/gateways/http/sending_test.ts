@@ -1,7 +1,7 @@
 /** These tests check the route that sends messages and jobs without a registration. */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { SECOND_LEVEL } from "../../../lib/base/levels.ts";
+import { SECOND_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { type Fields, RestWorld, SEND, WORK } from "./rest_world.ts";
 
 const addressesOf = ({ results }: Fields) => results.map(({ address }: Fields) => address);

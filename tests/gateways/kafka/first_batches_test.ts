@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { FIRST_SEQUENCE_LEVEL } from "../../../lib/base/levels.ts";
+import { FIRST_SEQUENCE_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { FIRST_KAFKA_PRODUCER_ID } from "../../../lib/protocol/batch/batch_header.ts";
 import { BatchBuilder } from "../../../lib/protocol/batch/batch_writer.ts";

@@ -5,7 +5,8 @@
 
 import { assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
-import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
+import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
+import { FIRST_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { FIRST_KAFKA_PRODUCER_ID } from "../../../lib/protocol/batch/batch_header.ts";
 import { BatchBuilder } from "../../../lib/protocol/batch/batch_writer.ts";
 import { kafkaError } from "../../../lib/gateways/kafka/wire/error_codes.ts";

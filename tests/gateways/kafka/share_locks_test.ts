@@ -5,7 +5,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/levels.ts";
+import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { kafkaError } from "../../../lib/gateways/kafka/wire/error_codes.ts";
 import type { GroupsHost } from "../../../lib/gateways/kafka/groups/host.ts";
 import { shareHandlers } from "../../../lib/gateways/kafka/share_groups/share.ts";

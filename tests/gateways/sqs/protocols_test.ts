@@ -1,7 +1,7 @@
 /** This test uses one queue through SQS, the command line, the job list and Kafka's protocol. */
 
 import { assertEquals, assertObjectMatch } from "@std/assert";
-import { THIRD_LEVEL } from "../../../lib/base/levels.ts";
+import { THIRD_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { recordsOf } from "../../../lib/protocol/batch/batch_reader.ts";
 import { CliDriver } from "../../coordinator/jobs/model/drivers/cli.ts";

@@ -4,7 +4,7 @@
  */
 
 import { join } from "@std/path";
-import { FIRST_SEQUENCE_LEVEL } from "../../../lib/base/levels.ts";
+import { FIRST_SEQUENCE_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { findProgram, findPython, outputOf } from "../../../tools/harness/programs.ts";
 import { kafkaOf } from "./kafkajs_client.ts";
 import { checkRetries, type Produce } from "./retries.ts";

@@ -1,7 +1,7 @@
 /** These tests check how the leader rack affects placement, drains and the planned moves. */
 
 import { assertEquals, assertThrows } from "@std/assert";
-import { LEADER_RACK_LEVEL } from "../../../lib/base/levels.ts";
+import { LEADER_RACK_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { drain } from "../../../lib/manager/metadata/drains.ts";
 import { relaxProbation, setLeaderRack } from "../../../lib/manager/metadata/leader_rack.ts";
 import { clusterOf, leaderReport } from "./fixture.ts";

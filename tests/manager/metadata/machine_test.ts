@@ -5,7 +5,7 @@
 
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import type { ErrorCode } from "../../../lib/base/errors.ts";
-import { KEPT_REQUESTS_LEVEL } from "../../../lib/base/levels.ts";
+import { KEPT_REQUESTS_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { pack, type Packable, unpack } from "../../../lib/base/encoding/msgpack.ts";
 import { declareLiveness, initialise } from "../../../lib/manager/metadata/brokers.ts";

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { SIXTH_LEVEL } from "../../../lib/base/levels.ts";
+import { SIXTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { PendingCopies } from "../../../lib/manager/metadata/copy_room.ts";
 import { drain, removeBroker } from "../../../lib/manager/metadata/drains.ts";
 import { type MovePlanOptions, planMoves } from "../../../lib/manager/metadata/move_planner.ts";

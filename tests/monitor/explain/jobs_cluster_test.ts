@@ -5,7 +5,7 @@
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { sleep } from "../../../lib/base/time/clock.ts";
-import { SECOND_LEVEL } from "../../../lib/base/levels.ts";
+import { SECOND_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { labelOf } from "../../../lib/base/metrics.ts";
 import { readContacts, readStatus } from "../../../lib/monitor/explain/collect_evidence.ts";
 import { evidenceOf, type Finding } from "../../../lib/monitor/explain/evidence.ts";

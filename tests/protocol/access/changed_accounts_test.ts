@@ -7,7 +7,7 @@ import { assert, assertEquals } from "@std/assert";
 import { Buffer } from "node:buffer";
 import { sleep } from "../../../lib/base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../../lib/base/errors.ts";
-import { THIRD_LEVEL } from "../../../lib/base/levels.ts";
+import { THIRD_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { Client } from "../../../lib/client/client.ts";
 import { MIN_ITERATIONS } from "../../../lib/consensus/net/handshake/credentials.ts";
 import { clientToken } from "../../../lib/consensus/net/handshake/keys.ts";

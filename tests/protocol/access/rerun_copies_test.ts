@@ -2,7 +2,7 @@
 
 import { assertEquals, assertThrows } from "@std/assert";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
-import { SIXTH_LEVEL } from "../../../lib/base/levels.ts";
+import { SIXTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { MIN_ITERATIONS } from "../../../lib/consensus/net/handshake/credentials.ts";
 import { verifiersOf } from "../../../lib/consensus/net/handshake/scram.ts";
 import { addsOnlyCopies } from "../../../lib/protocol/access/rerun_permission.ts";

@@ -1,7 +1,7 @@
 /** These tests check who may use a transactional id, including after its owner was removed. */
 
 import { assertEquals } from "@std/assert";
-import { THIRD_LEVEL } from "../../../lib/base/levels.ts";
+import { THIRD_LEVEL } from "../../../lib/base/stored_levels.ts";
 import type { ApplyContext } from "../../../lib/consensus/multiraft/state_machine.ts";
 import { type CoordinatorCommand, encodeCommand } from "../../../lib/coordinator/commands.ts";
 import { GroupMachine } from "../../../lib/coordinator/machine.ts";

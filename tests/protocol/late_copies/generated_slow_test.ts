@@ -4,7 +4,7 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { LATE_COPIES_LEVEL } from "../../../lib/base/levels.ts";
+import { LATE_COPIES_LEVEL } from "../../../lib/base/stored_levels.ts";
 import type { Effect } from "../../../lib/base/requests/effects.ts";
 import { OPERATIONS } from "../../../lib/monitor/dashboard/operations.ts";
 import { METADATA_GROUP } from "../../../lib/verify/sim/deployment/machine.ts";

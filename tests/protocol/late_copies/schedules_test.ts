@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { LATE_COPIES_LEVEL } from "../../../lib/base/levels.ts";
+import { LATE_COPIES_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 import { RestWorld } from "../../gateways/http/rest_world.ts";
 

@@ -7,7 +7,7 @@ import {
   assertStringIncludes,
   assertThrows,
 } from "@std/assert";
-import { COPY_JUMP_LEVEL } from "../../../lib/base/levels.ts";
+import { COPY_JUMP_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { ServedPartition } from "../../../lib/broker/served_partition.ts";
 import { explainSubject } from "../../../lib/monitor/explain/subjects.ts";
 import { rangeOf } from "../../../lib/protocol/mod.ts";

@@ -6,7 +6,7 @@
 
 import { sleep } from "../../../base/time/clock.ts";
 import { toTrilogError } from "../../../base/errors.ts";
-import { TRANSACTIONS_LEVEL } from "../../../base/levels.ts";
+import { TRANSACTIONS_LEVEL } from "../../../base/stored_levels.ts";
 import { readBatchHeader } from "../../../protocol/batch/batch_header.ts";
 import { endOffsetOf } from "../../../protocol/batch/batch_reader.ts";
 import type { Client } from "../../../client/client.ts";

@@ -8,7 +8,8 @@
  */
 
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
-import { levelTooLowError, RESUMABLE_RESTORES_LEVEL } from "../../../base/levels.ts";
+import { levelTooLowError } from "../../../base/levels.ts";
+import { RESUMABLE_RESTORES_LEVEL } from "../../../base/stored_levels.ts";
 import { Retry } from "../../../base/async/retry.ts";
 import { type BatchHeader, readBatchHeader } from "../../../protocol/batch/batch_header.ts";
 import { recordsOf } from "../../../protocol/batch/batch_reader.ts";

@@ -4,7 +4,7 @@
  */
 
 import { type ErrorCode, errorFromWire, toTrilogError, TrilogError } from "../../../base/errors.ts";
-import { FIRST_LEVEL } from "../../../base/levels.ts";
+import { FIRST_LEVEL } from "../../../base/stored_levels.ts";
 import { pack, type Packable } from "../../../base/encoding/msgpack.ts";
 import { hmacSha256 } from "../../../base/encoding/sha256.ts";
 import { equalBytes } from "../../../base/encoding/bytes.ts";

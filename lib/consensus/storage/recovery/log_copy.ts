@@ -5,7 +5,8 @@
  */
 
 import { EMPTY_BYTES } from "../../../base/encoding/bytes.ts";
-import { FIRST_LEVEL, levelOf } from "../../../base/levels.ts";
+import { levelOf } from "../../../base/levels.ts";
+import { FIRST_LEVEL } from "../../../base/stored_levels.ts";
 import { decodeMembership, encodeMembership, withLevel } from "../../raft/membership.ts";
 import { type Entry, EntryKind, type Membership, type Term } from "../../raft/types.ts";
 import { membershipOf } from "../segment_index.ts";

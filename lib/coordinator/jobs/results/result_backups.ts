@@ -1,7 +1,7 @@
 /** MACHINE. This module divides the results of a group into pages for a backup, and restores them. */
 
 import * as t from "../../../base/encoding/codec.ts";
-import { JOB_HISTORY_LEVEL } from "../../../base/levels.ts";
+import { JOB_HISTORY_LEVEL } from "../../../base/stored_levels.ts";
 import type { SharePartition } from "../table/work_group.ts";
 import type { WorkTable } from "../table/work_table.ts";
 import {

@@ -6,7 +6,7 @@
 
 import { batched } from "../../../base/collections/batched.ts";
 import * as t from "../../../base/encoding/codec.ts";
-import { JOB_HISTORY_LEVEL } from "../../../base/levels.ts";
+import { JOB_HISTORY_LEVEL } from "../../../base/stored_levels.ts";
 import { mixOf } from "../../../base/encoding/mix.ts";
 import type { Packable } from "../../../base/encoding/msgpack.ts";
 import type { StateReader } from "../../../consensus/multiraft/snapshots/state_stream.ts";

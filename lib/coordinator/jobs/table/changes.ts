@@ -6,13 +6,13 @@
 
 import { appended } from "../../../base/collections/short_lists.ts";
 import { TrilogError } from "../../../base/errors.ts";
+import { HIGHEST_LEVEL } from "../../../base/levels.ts";
 import {
   BACKDATED_STATE_LEVEL,
   DEBOUNCE_LEVEL,
-  HIGHEST_LEVEL,
   JOB_SCAN_LEVEL,
   KEY_CLAIMS_LEVEL,
-} from "../../../base/levels.ts";
+} from "../../../base/stored_levels.ts";
 import type { LogMs } from "../../../base/time/time_kinds.ts";
 import { VarintReader, writeVarlong } from "../../../protocol/batch/varint.ts";
 import { type JobPriority, PRIORITIES } from "../../../protocol/jobs/work.ts";

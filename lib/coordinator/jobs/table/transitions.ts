@@ -3,7 +3,8 @@
  * kinds, and `job_states.ts` describes the states.
  */
 
-import { type HasFeatureLevel, JOB_SCAN_LEVEL, levelOf } from "../../../base/levels.ts";
+import { type HasFeatureLevel, levelOf } from "../../../base/levels.ts";
+import { JOB_SCAN_LEVEL } from "../../../base/stored_levels.ts";
 import type { LogMs } from "../../../base/time/time_kinds.ts";
 import type { Change } from "./changes.ts";
 import {

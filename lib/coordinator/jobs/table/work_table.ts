@@ -9,14 +9,14 @@
  */
 
 import * as t from "../../../base/encoding/codec.ts";
+import { levelOf } from "../../../base/levels.ts";
 import {
   DEBOUNCE_LEVEL,
   JOB_COUNTS_LEVEL,
   JOB_RESULTS_LEVEL,
   JOB_SCAN_LEVEL,
   KEY_CLAIMS_LEVEL,
-  levelOf,
-} from "../../../base/levels.ts";
+} from "../../../base/stored_levels.ts";
 import type { Packable } from "../../../base/encoding/msgpack.ts";
 import type { OffsetRange } from "../../../protocol/batch/record_selection.ts";
 import { VarintReader, writeVarlong } from "../../../protocol/batch/varint.ts";

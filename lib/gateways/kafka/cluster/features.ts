@@ -3,7 +3,7 @@
  * Kafka release from `metadata.version`.
  */
 
-import { FIRST_LEVEL } from "../../../base/levels.ts";
+import { FIRST_LEVEL } from "../../../base/stored_levels.ts";
 import type { KafkaResponse } from "../messages/mod.ts";
 
 /**

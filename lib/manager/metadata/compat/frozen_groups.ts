@@ -7,7 +7,7 @@
 
 import * as t from "../../../base/encoding/codec.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { COORDINATOR_LEVEL } from "../../../base/levels.ts";
+import { COORDINATOR_LEVEL } from "../../../base/stored_levels.ts";
 import { type AnyCommand, command } from "../command.ts";
 import type { MetadataView } from "../state.ts";
 import { groupCommands } from "../groups/group_commands.ts";

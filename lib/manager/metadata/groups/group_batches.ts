@@ -6,7 +6,7 @@
 
 import * as t from "../../../base/encoding/codec.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { STATIC_MEMBERS_LEVEL } from "../../../base/levels.ts";
+import { STATIC_MEMBERS_LEVEL } from "../../../base/stored_levels.ts";
 import { command, leaderDecision } from "../command.ts";
 import type { GroupsState } from "./group_state.ts";
 import {

@@ -8,7 +8,7 @@
 
 import * as t from "../../../base/encoding/codec.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { GROUP_MIGRATION_LEVEL } from "../../../base/levels.ts";
+import { GROUP_MIGRATION_LEVEL } from "../../../base/stored_levels.ts";
 import { limits } from "../../../base/limits.ts";
 import { command } from "../command.ts";
 import { whyNotConvertible } from "../../../protocol/groups/classic_consumers.ts";

@@ -4,7 +4,7 @@
  */
 
 import * as t from "../../../base/encoding/codec.ts";
-import { GROUP_MIGRATION_LEVEL, STATIC_MEMBERS_LEVEL } from "../../../base/levels.ts";
+import { GROUP_MIGRATION_LEVEL, STATIC_MEMBERS_LEVEL } from "../../../base/stored_levels.ts";
 import { pack, unpack } from "../../../base/encoding/msgpack.ts";
 import { storedLogTime } from "../../../base/time/time_kinds.ts";
 import { strategy } from "../../../protocol/groups/groups.ts";

@@ -19,7 +19,7 @@
  */
 
 import * as t from "../../../base/encoding/codec.ts";
-import { TOPIC_REMOVAL_LEVEL } from "../../../base/levels.ts";
+import { TOPIC_REMOVAL_LEVEL } from "../../../base/stored_levels.ts";
 import { deleteGroupMethod, groupGeneration } from "../../../protocol/groups/groups.ts";
 import { assignedPartitions, subscribedTopics } from "../../../protocol/groups/kafka_assignment.ts";
 import { command } from "../command.ts";

@@ -9,7 +9,7 @@
 
 import * as t from "../../../base/encoding/codec.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { GROUP_TOPICS_LEVEL, STATIC_MEMBERS_LEVEL } from "../../../base/levels.ts";
+import { GROUP_TOPICS_LEVEL, STATIC_MEMBERS_LEVEL } from "../../../base/stored_levels.ts";
 import { limits } from "../../../base/limits.ts";
 import { assign } from "./assign.ts";
 import {

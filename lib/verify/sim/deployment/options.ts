@@ -1,6 +1,7 @@
 /** This module defines the options of a deployment, which is a simulated cluster of servers. */
 
-import { FIRST_LEVEL, HIGHEST_LEVEL } from "../../../base/levels.ts";
+import { HIGHEST_LEVEL } from "../../../base/levels.ts";
+import { FIRST_LEVEL } from "../../../base/stored_levels.ts";
 import { Prng } from "../../../base/prng.ts";
 import type { LivenessSettings } from "../../../manager/liveness.ts";
 import type { ReplicaMoveSettings } from "../../../manager/replica_mover.ts";

@@ -5,7 +5,8 @@
  */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { FIRST_LEVEL, HIGHEST_LEVEL, QUIESCENT_WRITES_LEVEL } from "../../../base/levels.ts";
+import { HIGHEST_LEVEL } from "../../../base/levels.ts";
+import { FIRST_LEVEL, QUIESCENT_WRITES_LEVEL } from "../../../base/stored_levels.ts";
 import { silentLogger } from "../../../base/logging/logger.ts";
 import type { Packable } from "../../../base/encoding/msgpack.ts";
 import type { Prng } from "../../../base/prng.ts";

@@ -12,7 +12,7 @@
 import type { Packable } from "../../../base/encoding/msgpack.ts";
 import { equalBytes } from "../../../base/encoding/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { COORDINATOR_LEVEL, FIRST_LEVEL } from "../../../base/levels.ts";
+import { COORDINATOR_LEVEL, FIRST_LEVEL } from "../../../base/stored_levels.ts";
 import { limits } from "../../../base/limits.ts";
 import {
   type BatchHeader,

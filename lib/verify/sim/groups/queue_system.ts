@@ -6,7 +6,7 @@
 import type { Clock } from "../../../base/time/clock.ts";
 import { silentLogger } from "../../../base/logging/logger.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { FIRST_LEVEL } from "../../../base/levels.ts";
+import { FIRST_LEVEL } from "../../../base/stored_levels.ts";
 import type { Packable } from "../../../base/encoding/msgpack.ts";
 import type { Prng } from "../../../base/prng.ts";
 import { CoordinatorLink } from "../../../broker/links/coordinator_link.ts";

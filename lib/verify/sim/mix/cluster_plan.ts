@@ -1,6 +1,7 @@
 /** This module draws the servers of a run of the mix: their number, timing, sizes and levels. */
 
-import { COMBINED_SERVERS_LEVEL, HIGHEST_LEVEL } from "../../../base/levels.ts";
+import { HIGHEST_LEVEL } from "../../../base/levels.ts";
+import { COMBINED_SERVERS_LEVEL } from "../../../base/stored_levels.ts";
 import type { Prng } from "../../../base/prng.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../../base/server_limits.ts";
 import { deploymentOptionsOf } from "../deployment/options.ts";

@@ -1,6 +1,7 @@
 /** This module defines the systems that the mix runs. All but `mix` itself narrow its choices. */
 
-import { FIRST_SEQUENCE_LEVEL, HIGHEST_LEVEL } from "../../../base/levels.ts";
+import { HIGHEST_LEVEL } from "../../../base/levels.ts";
+import { FIRST_SEQUENCE_LEVEL } from "../../../base/stored_levels.ts";
 import type { Prng } from "../../../base/prng.ts";
 import { goodLinks } from "../network/links.ts";
 import { growing, separate, servers } from "./cluster_plan.ts";

@@ -1,7 +1,7 @@
 /** These tests check that a history defers its entries only while no reader could notice. */
 
 import { assert, assertEquals } from "@std/assert";
-import { EIGHTH_LEVEL } from "../../../../lib/base/levels.ts";
+import { EIGHTH_LEVEL } from "../../../../lib/base/stored_levels.ts";
 import { ONE_SERVER, World } from "../../../support/backup_world.ts";
 import { TrilogError } from "../../../../lib/base/errors.ts";
 import { deleteBefore } from "../../../../lib/broker/retention/retention.ts";

@@ -1,7 +1,7 @@
 /** These tests check what a rerun does with a dead original, and with the id of that job. */
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { FIFTH_LEVEL } from "../../../../lib/base/levels.ts";
+import { FIFTH_LEVEL } from "../../../../lib/base/stored_levels.ts";
 import { rerunJobs } from "../../../../lib/client/rerun/bulk_rerun.ts";
 import { rerunJob } from "../../../../lib/client/rerun/rerun_job.ts";
 import { failure, scenario, smallScenario } from "../results/scenario.ts";

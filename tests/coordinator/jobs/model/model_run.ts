@@ -3,7 +3,8 @@
  * a driver, and records what it did and saw in the history.
  */
 
-import { HIGHEST_LEVEL, JOB_RESULTS_LEVEL, THIRD_LEVEL } from "../../../../lib/base/levels.ts";
+import { HIGHEST_LEVEL } from "../../../../lib/base/levels.ts";
+import { JOB_RESULTS_LEVEL, THIRD_LEVEL } from "../../../../lib/base/stored_levels.ts";
 import type { Prng } from "../../../../lib/base/prng.ts";
 import { readAudit } from "./audit.ts";
 import {

@@ -3,7 +3,8 @@
  * a restart, a restore or a rise of the feature level may follow any step.
  */
 
-import { HIGHEST_LEVEL, SECOND_LEVEL, THIRD_LEVEL } from "../../../../lib/base/levels.ts";
+import { HIGHEST_LEVEL } from "../../../../lib/base/levels.ts";
+import { SECOND_LEVEL, THIRD_LEVEL } from "../../../../lib/base/stored_levels.ts";
 import { Prng } from "../../../../lib/base/prng.ts";
 import { type ModelRun, runModel, type Verdict } from "./model_run.ts";
 import { type Script, type Step, SUCCEED } from "./workers.ts";

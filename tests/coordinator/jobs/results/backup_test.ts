@@ -1,7 +1,7 @@
 /** These tests check that results and the ids of open jobs survive a restore and a lost server. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { THIRD_LEVEL } from "../../../../lib/base/levels.ts";
+import { THIRD_LEVEL } from "../../../../lib/base/stored_levels.ts";
 import { levelOfBackup } from "../../../../lib/cli/backup/backup_file.ts";
 import { coordinatorPartitionOf } from "../../../../lib/client/connection/coordinators.ts";
 import { idPage, restoreResults } from "../../../../lib/coordinator/jobs/results/result_backups.ts";

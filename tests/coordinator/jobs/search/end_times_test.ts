@@ -1,7 +1,7 @@
 /** These tests check searches by the time at which jobs have finished or died. */
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { FIFTH_LEVEL } from "../../../../lib/base/levels.ts";
+import { FIFTH_LEVEL } from "../../../../lib/base/stored_levels.ts";
 import { failure, scenario, smallScenario } from "../results/scenario.ts";
 
 const PLACES = {

@@ -4,7 +4,7 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { COPARTITIONING_LEVEL, THIRD_LEVEL } from "../../../../lib/base/levels.ts";
+import { COPARTITIONING_LEVEL, THIRD_LEVEL } from "../../../../lib/base/stored_levels.ts";
 import { kafkaError } from "../../../../lib/gateways/kafka/wire/error_codes.ts";
 import type { KafkaRequestInput } from "../../../../lib/gateways/kafka/messages/mod.ts";
 import { reserveGenerationMethod } from "../../../../lib/protocol/mod.ts";

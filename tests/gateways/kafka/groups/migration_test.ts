@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { textOf, utf8 } from "../../../../lib/base/encoding/bytes.ts";
-import { THIRD_LEVEL } from "../../../../lib/base/levels.ts";
+import { THIRD_LEVEL } from "../../../../lib/base/stored_levels.ts";
 import { kafkaError } from "../../../../lib/gateways/kafka/wire/error_codes.ts";
 import { encodeAssignment } from "../../../../lib/protocol/groups/kafka_assignment.ts";
 import { assignmentOf } from "../../../manager/kafka_group_fixture.ts";

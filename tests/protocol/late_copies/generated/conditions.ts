@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertNotEquals, assertRejects } from "@std/assert";
 import { levelMethod } from "../../../../lib/manager/cluster_level.ts";
-import { LATE_COPIES_LEVEL } from "../../../../lib/base/levels.ts";
+import { LATE_COPIES_LEVEL } from "../../../../lib/base/stored_levels.ts";
 import { limits } from "../../../../lib/base/limits.ts";
 import type { Effect } from "../../../../lib/base/requests/effects.ts";
 import * as protocol from "../../../../lib/protocol/mod.ts";

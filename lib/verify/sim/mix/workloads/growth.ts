@@ -3,7 +3,7 @@
  * three zones. Neither an added server nor the loss of a zone may stop any work.
  */
 
-import { MEMORY_BOUNDS_LEVEL } from "../../../../base/levels.ts";
+import { MEMORY_BOUNDS_LEVEL } from "../../../../base/stored_levels.ts";
 import { MemoryBudget } from "../../../../base/load/memory_budget.ts";
 import { DEFAULT_LIMITS } from "../../../../base/server_limits.ts";
 import type { Replica } from "../../../../consensus/multiraft/replica.ts";

@@ -3,7 +3,7 @@
  * With five, any two servers may fail or lose their disks. The other workloads judge the data.
  */
 
-import { REPLICA_COUNT_LEVEL } from "../../../../base/levels.ts";
+import { REPLICA_COUNT_LEVEL } from "../../../../base/stored_levels.ts";
 import { limits } from "../../../../base/limits.ts";
 import type { Prng } from "../../../../base/prng.ts";
 import { formatDuration } from "../../../../base/text/units.ts";

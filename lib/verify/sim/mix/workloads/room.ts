@@ -3,7 +3,7 @@
  * full. Whatever the managers copy by themselves must not be worse than doing nothing.
  */
 
-import { REPLICA_COUNT_LEVEL } from "../../../../base/levels.ts";
+import { REPLICA_COUNT_LEVEL } from "../../../../base/stored_levels.ts";
 import { limits } from "../../../../base/limits.ts";
 import { formatDuration } from "../../../../base/text/units.ts";
 import type { BrokerMachine } from "../../deployment/servers.ts";

@@ -1,7 +1,7 @@
 /** This module declares the workload `waits`, which bounds what a silent server costs each client. */
 
 import { toTrilogError } from "../../../../base/errors.ts";
-import { SILENCE_REPORTS_LEVEL } from "../../../../base/levels.ts";
+import { SILENCE_REPORTS_LEVEL } from "../../../../base/stored_levels.ts";
 import { formatDuration } from "../../../../base/text/units.ts";
 import { TimedClients } from "../../../waits/timed_clients.ts";
 import { WaitMeter } from "../../../waits/wait_meter.ts";

@@ -1,6 +1,6 @@
 /** This module declares the workload `agents`, whose steps return values that do not fit a record. */
 
-import { LARGE_VALUES_LEVEL } from "../../../../../base/levels.ts";
+import { LARGE_VALUES_LEVEL } from "../../../../../base/stored_levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
 import { DEFAULT_LIMITS } from "../../../../../base/server_limits.ts";
 import { counted, formatDuration } from "../../../../../base/text/units.ts";

@@ -1,6 +1,6 @@
 /** This module declares the workload `carts`, whose jobs end when they are idle, or are replaced. */
 
-import { LATE_SIGNALS_LEVEL } from "../../../../../base/levels.ts";
+import { LATE_SIGNALS_LEVEL } from "../../../../../base/stored_levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
 import { counted, formatDuration } from "../../../../../base/text/units.ts";
 import { actionsOf, type Workload } from "../../workload.ts";

@@ -1,6 +1,6 @@
 /** This module declares the workload `events`, in which subscriptions to one event come and go. */
 
-import { FOURTH_LEVEL } from "../../../../../base/levels.ts";
+import { FOURTH_LEVEL } from "../../../../../base/stored_levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
 import { formatDuration } from "../../../../../base/text/units.ts";
 import { actionsOf, type Workload } from "../../workload.ts";

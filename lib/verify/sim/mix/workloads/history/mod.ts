@@ -1,6 +1,6 @@
 /** This module declares the workload `history`, in which a queue copies its finished jobs to a topic. */
 
-import { JOB_HISTORY_LEVEL } from "../../../../../base/levels.ts";
+import { JOB_HISTORY_LEVEL } from "../../../../../base/stored_levels.ts";
 import { counted, formatDuration } from "../../../../../base/text/units.ts";
 import { drawDuration } from "../../faults/machines.ts";
 import { actionsOf, type Workload } from "../../workload.ts";

@@ -1,6 +1,6 @@
 /** This module declares the workload `jobs`, in which workers of every front end run a group's jobs. */
 
-import { THIRD_LEVEL } from "../../../../../base/levels.ts";
+import { THIRD_LEVEL } from "../../../../../base/stored_levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
 import { counted, formatDuration } from "../../../../../base/text/units.ts";
 import { drawDuration } from "../../faults/machines.ts";

@@ -1,7 +1,7 @@
 /** This module declares the workload `locks`, in which programs make fenced writes under locks. */
 
 import { toTrilogError } from "../../../../../base/errors.ts";
-import { STORE_LEVEL } from "../../../../../base/levels.ts";
+import { STORE_LEVEL } from "../../../../../base/stored_levels.ts";
 import { counted, formatDuration } from "../../../../../base/text/units.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import { drawTarget, targetText } from "../../faults/machines.ts";

@@ -1,6 +1,6 @@
 /** This module declares the workload `relay`, in which relays turn the rows of a table into jobs. */
 
-import { FOURTH_LEVEL } from "../../../../../base/levels.ts";
+import { FOURTH_LEVEL } from "../../../../../base/stored_levels.ts";
 import { counted, formatDuration } from "../../../../../base/text/units.ts";
 import { drawDuration } from "../../faults/machines.ts";
 import { actionsOf, type Workload } from "../../workload.ts";

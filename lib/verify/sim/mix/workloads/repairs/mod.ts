@@ -1,6 +1,6 @@
 /** This module declares the workload `repairs`, in which dead jobs and dead children are repaired. */
 
-import { REPAIRABLE_CHILDREN_LEVEL } from "../../../../../base/levels.ts";
+import { REPAIRABLE_CHILDREN_LEVEL } from "../../../../../base/stored_levels.ts";
 import { counted } from "../../../../../base/text/units.ts";
 import { actionsOf, type Workload } from "../../workload.ts";
 import { DEFECTS, PARCELS, PURCHASES, RunningRepairs, type Settings } from "./running.ts";

@@ -3,7 +3,7 @@
  * late copy of the first change must not undo the second.
  */
 
-import { LATE_COPIES_LEVEL } from "../../../../../base/levels.ts";
+import { LATE_COPIES_LEVEL } from "../../../../../base/stored_levels.ts";
 import { DEFAULT_LIMITS } from "../../../../../base/server_limits.ts";
 import { actionsOf, type Workload } from "../../workload.ts";
 import { CALLERS, type Reversal, Reversals, type Settings } from "./running.ts";

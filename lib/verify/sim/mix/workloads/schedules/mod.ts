@@ -3,7 +3,7 @@
  * schedules and adds jobs with delays and expiry dates.
  */
 
-import { SCHEDULES_LEVEL } from "../../../../../base/levels.ts";
+import { SCHEDULES_LEVEL } from "../../../../../base/stored_levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
 import { formatDuration } from "../../../../../base/text/units.ts";
 import type { Machine } from "../../../deployment/machine.ts";

@@ -1,6 +1,6 @@
 /** This module declares the workload `sqs`, which uses a queue and its dead-letter queue. */
 
-import { SQS_LEVEL } from "../../../../../base/levels.ts";
+import { SQS_LEVEL } from "../../../../../base/stored_levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
 import { counted, formatDuration } from "../../../../../base/text/units.ts";
 import {

@@ -1,6 +1,6 @@
 /** This module declares the workload `steps`, whose jobs have steps, waits, children and messages. */
 
-import { FOURTH_LEVEL } from "../../../../../base/levels.ts";
+import { FOURTH_LEVEL } from "../../../../../base/stored_levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
 import { counted, formatDuration } from "../../../../../base/text/units.ts";
 import { WAKE_SIGNAL } from "../../../../../protocol/jobs/job_steps.ts";

@@ -1,7 +1,7 @@
 /** This module declares the workload `store`, in which programs write, read and watch a few keys. */
 
 import { toTrilogError } from "../../../../../base/errors.ts";
-import { STORE_LEVEL } from "../../../../../base/levels.ts";
+import { STORE_LEVEL } from "../../../../../base/stored_levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
 import { formatDuration } from "../../../../../base/text/units.ts";
 import type { Call } from "../../history.ts";

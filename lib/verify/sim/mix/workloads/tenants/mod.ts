@@ -3,7 +3,7 @@
  * but choose the same names for their groups. Neither may ever reach the topics of the other.
  */
 
-import { REPEATED_CHECKS_LEVEL } from "../../../../../base/levels.ts";
+import { REPEATED_CHECKS_LEVEL } from "../../../../../base/stored_levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
 import { counted, formatDuration } from "../../../../../base/text/units.ts";
 import { auditMethod } from "../../../../../protocol/mod.ts";

@@ -1,6 +1,6 @@
 /** This module declares the workload `traffic`, which judges how fast the cluster works. */
 
-import { THIRD_LEVEL } from "../../../../../base/levels.ts";
+import { THIRD_LEVEL } from "../../../../../base/stored_levels.ts";
 import { formatDuration } from "../../../../../base/text/units.ts";
 import { logarithmic } from "../../weights.ts";
 import { actionsOf, type Workload } from "../../workload.ts";

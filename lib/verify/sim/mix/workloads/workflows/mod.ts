@@ -1,6 +1,6 @@
 /** This module declares the workload `workflows`, in which failed steps are compensated. */
 
-import { WORKFLOWS_LEVEL } from "../../../../../base/levels.ts";
+import { WORKFLOWS_LEVEL } from "../../../../../base/stored_levels.ts";
 import { counted } from "../../../../../base/text/units.ts";
 import { actionsOf, type Workload } from "../../workload.ts";
 import { CHECKOUTS, DEFECTS, RunningWorkflows, type Settings } from "./running.ts";

@@ -1,6 +1,6 @@
 /** This module declares the workload `consumers`, in which groups and single readers read a topic. */
 
-import { FIRST_LEVEL } from "../../../../../../base/levels.ts";
+import { FIRST_LEVEL } from "../../../../../../base/stored_levels.ts";
 import type { Prng } from "../../../../../../base/prng.ts";
 import { counted } from "../../../../../../base/text/units.ts";
 import type { ResetTarget } from "../../../../../../client/consumer/group_offsets.ts";

@@ -4,7 +4,7 @@
  * message that the policy retains. It writes megabytes, so only its preset runs it.
  */
 
-import { OPEN_JOB_COMPACTION_LEVEL } from "../../../../../../base/levels.ts";
+import { OPEN_JOB_COMPACTION_LEVEL } from "../../../../../../base/stored_levels.ts";
 import { counted } from "../../../../../../base/text/units.ts";
 import { SPARE_FILE } from "../../../../../../consensus/storage/directory/layout.ts";
 import { ServedPartition } from "../../../../../../broker/served_partition.ts";
