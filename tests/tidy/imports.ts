@@ -32,8 +32,6 @@ export const LAYER_ORDER: readonly string[] = [
   "cli",
   "verify",
   "course",
-  "queue",
-  "module",
 ];
 
 const STATE_MACHINE = "consensus/multiraft/state_machine.ts";
@@ -260,8 +258,6 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     "course/languages",
     "course/grade",
   ],
-  "queue": ["client", "client/testing"],
-  "module": ["apps/library"],
 };
 
 const COMMENT_OR_STRING = /"(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'|\/\/[^\n]*|\/\*[\s\S]*?\*\//g;

@@ -18,7 +18,6 @@ import {
 } from "../../tools/harness/manual_page.ts";
 import { PROGRAMS } from "../integration/docs/script.ts";
 import { repositoryPath } from "../../tools/harness/repository.ts";
-import { currentPages } from "../../tools/site/redirects.ts";
 
 const SHELL = ["sh", "console"];
 const DATA = ["text", "json", "yaml", "ini", "http", "mermaid", "properties"];
@@ -106,7 +105,7 @@ Deno.test("every page of the manual is at most two clicks from the README", () =
   const reached = new Set(next(next(["README.md"])));
   // A part of a divided reference is one click further, behind its index.
   const indexOf = (page: string) => page.replace(/^(docs\/reference\/\w+)\/.*/, "$1.md");
-  assertEquals(currentPages().filter((page) => !reached.has(indexOf(page))), []);
+  assertEquals(allPages().filter((page) => !reached.has(indexOf(page))), []);
 });
 
 Deno.test("every page and section that the source names exists", () => {

@@ -1,4 +1,4 @@
-/** These tests check that the public interface of every release still exists. */
+/** These tests check that the public interface of the last release still exists. */
 
 import { assertEquals } from "@std/assert";
 import { existsSync } from "@std/fs";
@@ -11,6 +11,7 @@ import { readRecord } from "../releases/records.ts";
 import { surfaceOf } from "../releases/surface.ts";
 
 const ROOT = join(import.meta.dirname!, "../..");
+const RELEASE = RELEASES.at(-1)!;
 const present = new Set(await surfaceOf(ROOT));
 
 /**
@@ -23,28 +24,18 @@ function isThere(line: string): boolean {
   return present.has(line) || (kind === "module" && existsSync(join(ROOT, path)));
 }
 
-for (const release of RELEASES) {
-  Deno.test(`the public interface of ${release} still exists`, () => {
-    const lines = readRecord(release, "surface");
-    assertEquals(lines.length > 600, true);
-    assertEquals(lines.filter((line) => !isThere(line)), []);
-  });
-}
-
-Deno.test("the module paths of 2379b67 resolve to the current modules", async () => {
-  const former = [await import("../../lib/client/mod.ts"), await import("../../lib/module/mod.ts")];
-  const modules = [await import("trilog/client"), await import("trilog/raft")];
-  assertEquals(former.map(Object.keys), modules.map(Object.keys));
+Deno.test(`the public interface of ${RELEASE} still exists`, () => {
+  const lines = readRecord(RELEASE, "surface");
+  assertEquals(lines.length > 600, true);
+  assertEquals(lines.filter((line) => !isThere(line)), []);
 });
 
 Deno.test("a script without a deno.json or any package imports every released module path", async () => {
   const paths = new Set(
-    RELEASES.flatMap((release) => readRecord(release, "surface"))
+    readRecord(RELEASE, "surface")
       .flatMap((line) => /^module (.+)$/.exec(line)?.[1] ?? []),
   );
   assertEquals(paths.has("./lib/client/mod.ts"), true);
-  // The manual of 0.9.0 tells users to import this file, which no record lists.
-  paths.add("./lib/queue/client/examples.ts");
   const cwd = temporaryDirectory();
   const imports = [...paths].map((path) => `import "${toFileUrl(join(ROOT, path))}";\n`);
   Deno.writeTextFileSync(join(cwd, "script.ts"), `${imports.join("")}console.log("loaded");`);

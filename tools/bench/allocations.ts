@@ -131,7 +131,7 @@ async function startCluster(harness: Harness, checkout: string) {
   }));
   const user = ["shop", "--admin", "--new-password-file", file("password")];
   await trilog("user", "add", ...user, "--bootstrap", bootstrap.join(), ...access);
-  const library = await import(toFileUrl(join(checkout, "lib/queue/client/mod.ts")).href);
+  const library = await import(toFileUrl(join(checkout, "lib/client/mod.ts")).href);
   const tlsCa = Deno.readTextFileSync(file("tls/ca.pem"));
   const client: Client = await library.Client.connect({ bootstrap, user: "shop", password, tlsCa });
   return { client, inspectors, pids: servers.map(({ pid }) => pid) };

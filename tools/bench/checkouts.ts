@@ -26,7 +26,7 @@ function checkoutIn(folder: string): Pick<Build, "folder" | "version"> {
 export async function buildIn(folder: string): Promise<Build> {
   const program = resolve(folder, "dist/trilog");
   if (!existsSync(program)) refuse(`there is no file ${program}. Run \`deno task compile\` there`);
-  const library = await import(toFileUrl(resolve(folder, "lib/queue/client/mod.ts")).href);
+  const library = await import(toFileUrl(resolve(folder, "lib/client/mod.ts")).href);
   return {
     title: basename(resolve(folder)),
     ...checkoutIn(folder),
@@ -50,7 +50,7 @@ export async function comparedBuilds(folders: readonly string[]): Promise<Build[
 /** Returns a file with the client library of a build, which Node.js can import. */
 export async function bundleLibrary(harness: Harness, { folder }: Build): Promise<string> {
   const library = harness.temporaryPath("client.mjs");
-  const source = resolve(folder, "lib/queue/client/mod.ts");
+  const source = resolve(folder, "lib/client/mod.ts");
   const bundle = ["bundle", "--quiet", "--platform", "deno", "--output", library, source];
   await outputOf([Deno.execPath(), ...bundle], { cwd: folder });
   return library;

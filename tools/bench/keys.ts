@@ -123,7 +123,7 @@ async function measureScaling(queues: KeyedQueues): Promise<Row[]> {
 }
 
 async function compareWithEarlier(queues: KeyedQueues, folder: string): Promise<void> {
-  const { Client } = await import(toFileUrl(resolve(folder, "lib/queue/client/mod.ts")).href);
+  const { Client } = await import(toFileUrl(resolve(folder, "lib/client/mod.ts")).href);
   const harness = new Harness(resolve(folder, "dist/trilog"));
   const controlHarness = new Harness(await binary());
   try {

@@ -105,7 +105,7 @@ async function findSystems(): Promise<Systems> {
   ) => systems.push({ title, kind, start, program: current, ...more });
   add("trilog", "trilog", trilogJobs, { keepsResults: true });
   if (typeof flags.earlier === "string") {
-    const library = toFileUrl(resolve(flags.earlier, "lib/queue/client/mod.ts"));
+    const library = toFileUrl(resolve(flags.earlier, "lib/client/mod.ts"));
     const { Client } = await import(library.href);
     const program = resolve(flags.earlier, "dist/trilog");
     add("earlier trilog", "earlier", (harness) => trilogJobs(harness, Client), { program });

@@ -182,8 +182,7 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
   introduction:
     `The state of groups is spread over ${COORDINATOR_PARTITIONS} internal partitions by ` +
     "the hash of their names. The first two limits apply to each of them, so a cluster holds " +
-    `nearly ${COORDINATOR_PARTITIONS} times as much. At feature level 1, a whole cluster holds ` +
-    `${count(limits.groups)} groups with ${count(limits.groupsPartitions)} partitions.`,
+    `nearly ${COORDINATOR_PARTITIONS} times as much.`,
   rows: [
     [
       "Consumer groups of one internal partition",
@@ -365,19 +364,17 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
     ],
     [
       "Value of a step",
-      `${size(MAX_LARGE_VALUE_BYTES)} of JSON, or that of a cursor below feature level 9`,
+      `${size(MAX_LARGE_VALUE_BYTES)} of JSON`,
       "The job becomes dead.",
     ],
     [
       "Values of all steps of one job",
-      `${size(MAX_JOB_VALUES_BYTES)}. Below feature level 9, they count towards the job's record`,
+      size(MAX_JOB_VALUES_BYTES),
       "The job becomes dead.",
     ],
     [
       "Value of a cursor, or state of a restart",
-      `${size(versions.MAX_STEP_VALUE_BYTES)} of JSON, or ${
-        size(MAX_RESULT_BYTES)
-      } below feature level 8`,
+      `${size(versions.MAX_STEP_VALUE_BYTES)} of JSON`,
       "The job becomes dead.",
     ],
     [

@@ -1,10 +1,9 @@
 /** This module derives the site's menus from the indexes of the manual and of the reference. */
 
 import { dirname, join } from "node:path/posix";
-import { readPage } from "../harness/manual_page.ts";
+import { allPages, readPage } from "../harness/manual_page.ts";
 import { INDEX, locationOf } from "./locations.ts";
 import { titleOf } from "./markdown.ts";
-import { currentPages } from "./redirects.ts";
 
 const REFERENCE = "docs/reference/README.md";
 
@@ -62,7 +61,7 @@ function linksOf(items: readonly MenuItem[]): string[] {
 export function menus(): Record<string, MenuItem[]> {
   const byLocation = { "/reference/": referenceMenu(), "/": manualMenu() };
   const listed = linksOf(Object.values(byLocation).flat());
-  const missing = currentPages()
+  const missing = allPages()
     .find((page) => page.startsWith("docs/") && !listed.includes(locationOf(page)));
   if (missing !== undefined) {
     throw new Error(

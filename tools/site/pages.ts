@@ -5,10 +5,9 @@
 
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
-import { readPage, ROOT } from "../harness/manual_page.ts";
+import { allPages, readPage, ROOT } from "../harness/manual_page.ts";
 import { isImage, locationOf } from "./locations.ts";
 import { siteMarkdown } from "./markdown.ts";
-import { currentPages, movedPages, redirectPage } from "./redirects.ts";
 import { folderPage, sourcePage } from "./source_pages.ts";
 
 export interface Contents {
@@ -19,7 +18,7 @@ export interface Contents {
 }
 
 export function siteContents(): Contents {
-  const paths = new Set(currentPages());
+  const paths = new Set(allPages());
   const pages = new Map([["/index.html", homePage()]]);
   const files = new Map<string, string | Uint8Array>();
   for (const path of paths) {
@@ -40,9 +39,6 @@ export function siteContents(): Contents {
     else if (Deno.statSync(file).isDirectory) {
       files.set(location, folderPage(path, resolve));
     } else files.set(location, sourcePage(path));
-  }
-  for (const [former, target] of movedPages()) {
-    files.set(locationOf(former), redirectPage(former, target));
   }
   return { pages, files };
 }

@@ -27,8 +27,8 @@ export const BENCHMARKS: Scripts = {
   "age": {
     script: "tools/bench/age/run.ts",
     needsBinary: true,
-    description: "judge a server in 256 MiB with 100 million batches (--batches N,N), or the " +
-      "upgrade of an earlier build's data (--upgrade FOLDER); needs 15 GB of disk",
+    description: "judge a server in 256 MiB with 100 million batches (--batches N,N); " +
+      "needs 15 GB of disk",
   },
   "restart": {
     script: "tools/bench/restart/run.ts",

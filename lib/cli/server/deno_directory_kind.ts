@@ -27,7 +27,7 @@ const UNKNOWN_NODE = "node";
 
 const QUEUE_COMMANDS = ["up", "manager", "broker"];
 const MOVE_ADVICE = "To keep its cluster, follow " +
-  '"Move to trilog server" (docs/operations/move-to-server.md)';
+  '"Move to trilog server" (docs/operations/managers-and-brokers.md)';
 
 /**
  * Throws `invalid_argument` if `directory` holds the data of another command but no data of

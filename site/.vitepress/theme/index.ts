@@ -7,7 +7,7 @@ import { LabButton } from "./lab_button.ts";
 import { listenToTabs, markSelectedTabs } from "./tabs.ts";
 import "./style.css";
 
-/** The anchor of a heading that has moved stands directly before the link to its new place. */
+/** In the index of a divided reference page, each anchor stands directly before the link to its part. */
 function followMovedAnchor(): void {
   const anchor = document.getElementById(location.hash.slice(1));
   const link = anchor?.matches("a:empty") ? anchor.nextElementSibling : null;

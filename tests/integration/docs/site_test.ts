@@ -106,13 +106,6 @@ const ON_A_DESKTOP: Readonly<Record<string, Check>> = {
     await page.waitForURL(/library\/queues\.html#queueadd$/);
   },
 
-  async "a page that has moved leads to its new place"({ page, site }) {
-    await page.goto(`${site}jobs/ids.html`);
-    await page.waitForURL(/jobs\/enqueue\.html#.*id/);
-    await page.goto(`${site}operations/after-a-fire.html#restore`);
-    await page.waitForURL(/operations\/disaster-recovery\.html#restore$/);
-  },
-
   async "a link to a source file shows that file"(reader) {
     await reader.visit("orders/");
     await reader.page.getByRole("link", { name: "worker.ts" }).click();

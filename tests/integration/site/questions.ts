@@ -14,7 +14,6 @@ export const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
   "How do I limit how many jobs run per second?": ["jobs/order.html"],
   "How do I back up my data?": [
     "operations/backup-and-restore.html",
-    "operations/routine-backups.html",
     "production.html#4-take-a-backup",
   ],
   "What happens when a worker crashes?": [

@@ -88,7 +88,7 @@ export class Shop {
   async worker(release = "good", sources = ROOT): Promise<RunningProcess> {
     const worker = this.harness.startCommand(
       ...[Deno.execPath(), "run", "-A", "--no-check", join(import.meta.dirname!, "application.ts")],
-      toFileUrl(join(sources, "lib/queue/client/mod.ts")).href,
+      toFileUrl(join(sources, "lib/client/mod.ts")).href,
       ...[this.address, this.providerUrl, release],
     );
     await worker.line("stdout", /^ready$/, { timeoutMs: PATIENCE_MS });

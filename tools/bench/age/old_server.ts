@@ -1,6 +1,5 @@
 /** This module runs, loads and checks the server of the benchmark. */
 
-import { walkSync } from "@std/fs";
 import { join } from "@std/path";
 import { Client } from "../../../lib/client/mod.ts";
 import {
@@ -43,9 +42,9 @@ export class OldServer {
     return nowMs() - startMs;
   }
 
-  async stop(how: "terminate" | "kill" = "terminate"): Promise<void> {
+  async stop(): Promise<void> {
     if (this.process.exited) throw new Error("Cannot continue: the server exited or was killed");
-    await this.process[how]();
+    await this.process.terminate();
     await this.client.close();
   }
 
@@ -53,12 +52,6 @@ export class OldServer {
     const startMs = nowMs();
     this.generated.push(generate([join(this.data, "broker")], batches));
     console.error(`Generated ${batches} batches in ${Math.round(nowMs() - startMs)} ms.`);
-  }
-
-  /** Returns the paths of the broker's files with this extension, in ascending order. */
-  files(extension: string): string[] {
-    const found = walkSync(join(this.data, "broker"), { exts: [extension] });
-    return Array.from(found, ({ path }) => path).sort();
   }
 
   /** Writes enough to cause a checkpoint, and returns the longest wait of a small read meanwhile. */
@@ -83,10 +76,10 @@ export class OldServer {
     return longestMs;
   }
 
-  /** Checks the generated messages at 200 places of each range, or all of them. Returns their number. */
-  async check(extent: "sample" | "all"): Promise<number> {
+  /** Checks the generated messages at 200 places of each range. Returns their number. */
+  async check(): Promise<number> {
     let count = 0;
-    for (const range of this.generated) count += await checkRange(this.client, range, extent);
+    for (const range of this.generated) count += await checkRange(this.client, range);
     return count;
   }
 

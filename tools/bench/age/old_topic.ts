@@ -13,17 +13,16 @@ export async function createOldTopic(client: Client): Promise<void> {
   await client.transaction((one) => one.produce(TOPIC, { value: new Uint8Array(1) }));
 }
 
-/** Checks the generated messages at 200 places of a range, or all of them. Returns their number. */
+/** Checks the generated messages at 200 places of a range. Returns their number. */
 export async function checkRange(
   client: Client,
   { from, to }: OffsetRange,
-  extent: "sample" | "all",
 ): Promise<number> {
   let count = 0;
-  const stride = extent === "all" ? 0 : Math.floor((to - from) / 200);
+  const stride = Math.floor((to - from) / 200);
   for (let next = from; next < to; next += stride) {
     const start = next;
-    for (const batch of await fetchOld(client, start, extent === "all" ? 2 ** 20 : 2 ** 14)) {
+    for (const batch of await fetchOld(client, start, 2 ** 14)) {
       for (const { offset, value } of recordsOf(batch)) {
         if (offset < start || offset >= to) continue;
         if ((next - from) % CYCLE_MESSAGES === 0) next += 1;

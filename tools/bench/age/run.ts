@@ -4,8 +4,6 @@
  * whole log, writes through a checkpoint, and restarts. It fails if a target is missed. It needs Linux.
  *
  *     --batches N,N       the sizes, in ascending multiples of 1,000 (default 10e6,100e6)
- *     --upgrade FOLDER    upgrades data of the first size (at least 2e6) from the build of 0.8.0 in
- *                         this checkout instead, kills the server meanwhile, and checks every message
  */
 
 import { parseArgs } from "@std/cli/parse-args";
@@ -13,7 +11,6 @@ import { type Harness, withHarness } from "../../harness/harness.ts";
 import { formatInteger, report } from "../figures.ts";
 import { enforcedLimit } from "../memory_limit.ts";
 import { OldServer } from "./old_server.ts";
-import { measureUpgrade } from "./upgrade.ts";
 
 const LIMIT_MIB = 256;
 
@@ -38,12 +35,12 @@ async function measureSizes(harness: Harness, sizes: readonly number[]): Promise
   for (const [at, size] of sizes.entries()) {
     server.generate(size - (sizes[at - 1] ?? 0));
     const startMs = await start();
-    await server.check("sample");
+    await server.check();
     const pauseMs = await server.longestPauseMs();
     await server.stop();
     const { peakMiB } = server;
     const restartMs = await start();
-    await server.check("sample");
+    await server.check();
     await server.stop();
     columns.push([peakMiB, server.peakMiB, pauseMs, startMs, restartMs]);
     console.error(columns[at].map(formatInteger).join(" / "));
@@ -59,15 +56,11 @@ async function measureSizes(harness: Harness, sizes: readonly number[]): Promise
 }
 
 if (import.meta.main) {
-  const flags = parseArgs(Deno.args, { string: ["batches", "upgrade"] });
-  const { batches = "10e6,100e6", upgrade } = flags;
+  const flags = parseArgs(Deno.args, { string: ["batches"] });
+  const { batches = "10e6,100e6" } = flags;
   const sizes = String(batches).split(",").map(Number);
   if (!sizes.every((size, at) => size % 1_000 === 0 && size > (sizes[at - 1] ?? 0))) {
     throw new Error(`Cannot use --batches ${batches}: give ascending multiples of 1,000`);
   }
-  await withHarness((harness) =>
-    upgrade === undefined
-      ? measureSizes(harness, sizes)
-      : measureUpgrade(harness, String(upgrade), sizes[0])
-  );
+  await withHarness((harness) => measureSizes(harness, sizes));
 }

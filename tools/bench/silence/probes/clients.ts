@@ -4,7 +4,7 @@ import { pathToFileURL } from "node:url";
 import type { Client } from "../../../../lib/client/mod.ts";
 
 const library: { Client: typeof Client } = await import(
-  pathToFileURL(`${Deno.args[0]}/lib/queue/client/mod.ts`).href
+  pathToFileURL(`${Deno.args[0]}/lib/client/mod.ts`).href
 );
 const addresses = Deno.env.get("TRILOG_BOOTSTRAP")!.split(",");
 const login = {
