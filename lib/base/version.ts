@@ -1,8 +1,7 @@
 /** This module defines the version that the program reports. */
 
 import configuration from "../../deno.json" with { type: "json" };
-import { HIGHEST_LEVEL } from "./levels.ts";
-import { FIRST_LEVEL } from "./stored_levels.ts";
+import { HIGHEST_LEVEL, SERVED_LEVEL } from "./levels.ts";
 
 /** The version of the program. It is only reported: feature levels decide what is compatible. */
 export const VERSION: string = configuration.version;
@@ -12,4 +11,4 @@ const BUILD = "@TRILOG_BUILD@";
 
 /** The text that `--version` prints after the program's name. */
 export const VERSION_TEXT = `${VERSION} (${BUILD.startsWith("@") ? "from sources" : BUILD}, ` +
-  `levels ${FIRST_LEVEL} to ${HIGHEST_LEVEL})`;
+  `levels ${SERVED_LEVEL} to ${HIGHEST_LEVEL})`;

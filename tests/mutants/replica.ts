@@ -336,14 +336,6 @@ export const replicaMutants: readonly Mutant[] = [
     killers: [BEATS],
   },
   {
-    name: "quiescent-writes-at-any-level",
-    file: "lib/consensus/multiraft/replica.ts",
-    find: "this.level >= this.quiescentWritesLevel",
-    put: "this.quiescentWritesLevel < Infinity",
-    breaks: "Followers of an earlier release wake, receive no heartbeats and campaign.",
-    killers: [QUIESCENT_WRITES],
-  },
-  {
     name: "overdue-write-stays-quiescent",
     file: "lib/consensus/multiraft/idle/quiescent_writes.ts",
     find: "nowMs - unannounced.dueSinceMs >= GRACE_MS",

@@ -44,11 +44,11 @@ export interface ReplicaOptions {
    */
   readonly batchesFollower?: boolean | undefined;
   /**
-   * The feature level from which the group stays quiescent during occasional writes (see
+   * Whether the group stays quiescent during occasional writes (see
    * `quiescent_writes.ts`). Its followers then apply an entry up to a second later, so they must not
    * serve clients. By default, every write wakes the group.
    */
-  readonly quiescentWritesLevel?: number | undefined;
+  readonly hasQuiescentWrites?: boolean | undefined;
   /**
    * Whether the log's time follows a forward jump of the clocks after a minute instead of an hour.
    * A log that stores due times needs this, or its jobs would be late after a machine has slept.

@@ -62,12 +62,14 @@ export class WriteQueue {
 
   /**
    * `recovered` is the hard state found in the log. `onAdopted` is called when the log has adopted
-   * a snapshot.
+   * a snapshot. `beforeEntries` is called before entries are appended, and they wait if it throws
+   * `disk_full`.
    */
   constructor(
     private readonly store: EntryLog & LogBase,
     recovered: HardState,
     private readonly onAdopted: (meta: SnapshotMeta) => void,
+    private readonly beforeEntries: () => void = () => {},
   ) {
     this.newest = recovered;
     this.writtenCommit = recovered.commit;
@@ -273,7 +275,11 @@ export class WriteQueue {
     const commit = this.isCommitAheadOfLog ? this.writtenCommit : this.newest.commit;
     const { term, vote } = this.newest;
     const hardState = withHardState ? { term, vote, commit } : null;
-    if (!this.tryWrite(() => this.store.append(hardState, entries))) return false;
+    const isWritten = this.tryWrite(() => {
+      if (entries.length > 0) this.beforeEntries();
+      this.store.append(hardState, entries);
+    });
+    if (!isWritten) return false;
     if (withHardState) this.writtenCommit = commit;
     return true;
   }

@@ -235,8 +235,9 @@ export class Core {
    */
   get mayCampaign(): boolean {
     if (this.removed) return false;
+    const { memberships, log: { commit } } = this;
     return this.isVoter ||
-      (this.memberships.index > this.log.commit && isVoter(this.memberships.previous, this.id));
+      (memberships.index > commit && isVoter(memberships.previous(commit), this.id));
   }
 
   /** Queues a message that may be sent at once. */

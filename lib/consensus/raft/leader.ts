@@ -5,16 +5,23 @@
  */
 
 import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
+import { levelOf } from "../../base/levels.ts";
 import { advanceCommit, appendEntry, appendMembership, uncommittedBytes } from "./commit.ts";
 import { type Core, Leadership } from "./core.ts";
 import { broadcastHeartbeat, postponeHeartbeat } from "./heartbeat.ts";
 import { renewDeadlineMs } from "./lease.ts";
-import { enterMembership, isJoint, validateTarget } from "./membership.ts";
+import { enterMembership, isJoint, validateTarget, withLevel } from "./membership.ts";
 import { quorumValue } from "./quorum.ts";
 import { needsRound } from "./reads.ts";
 import { continueTransfer, replicate, sendDeferred } from "./replication.ts";
 import { syncAllowanceMs } from "./slow_syncs.ts";
-import { EntryKind, type Input, type MembershipTarget, type ReplicaId } from "./types.ts";
+import {
+  EntryKind,
+  type Input,
+  type Membership,
+  type MembershipTarget,
+  type ReplicaId,
+} from "./types.ts";
 
 /**
  * Becomes the leader and appends a no-op entry, because the commit index is up to date only once an
@@ -25,14 +32,29 @@ export function becomeLeader(core: Core): void {
   core.leader = core.id;
   core.votes.clear();
   core.clearFailureHint();
+  const raised = raisedMembership(core);
+  const noop = core.log.last.index + (raised === null ? 1 : 2);
   // The leader waits for the leases that its voters reported, even if its own leases are disabled,
   // because the earlier leader may have used them.
-  const leadership = new Leadership(core.log.last.index + 1, core.nowMs, core.reportedLeaseUntilMs);
+  const leadership = new Leadership(noop, core.nowMs, core.reportedLeaseUntilMs);
   core.leadership = leadership;
   leadership.uncommittedBytes = uncommittedBytes(core);
   core.membershipChanged();
+  if (raised !== null) appendMembership(core, leadership, raised, 0);
   appendEntry(core, leadership, EntryKind.noop, 0, EMPTY_BYTES);
   broadcastHeartbeat(core, leadership);
+}
+
+/**
+ * Returns the current membership at the level that a leader needs, or null if it has that level.
+ *
+ * This entry precedes the no-op, so every command of the term follows it, and every read waits for
+ * it. Unlike {@link changeMembers}, it need not wait for an earlier change to commit, because it
+ * changes no quorum.
+ */
+function raisedMembership({ membership, options }: Core): Membership | null {
+  const level = options.leaderLevel?.() ?? 0;
+  return level > levelOf(membership) ? withLevel(membership, level) : null;
 }
 
 /** Proposes a command of the application. */

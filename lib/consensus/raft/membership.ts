@@ -101,6 +101,11 @@ export function withLevel({ level: _, ...membership }: Membership, level: number
   return level === FIRST_LEVEL ? membership : { ...membership, level };
 }
 
+function hasSameMembers(left: Membership, right: Membership): boolean {
+  const lists = ["voters", "outgoing", "learners", "learnersNext"] as const;
+  return lists.every((list) => left[list].join() === right[list].join());
+}
+
 function sortedUnion(...lists: readonly (readonly ReplicaId[])[]): ReplicaId[] {
   return [...new Set(lists.flat())].sort();
 }
@@ -220,9 +225,16 @@ export class MembershipHistory {
     return this.changes.length === 0 ? this.base : this.changes[this.changes.length - 1].membership;
   }
 
-  /** The membership that preceded {@link current}. */
-  get previous(): Membership {
-    return this.changes.length < 2 ? this.base : this.changes[this.changes.length - 2].membership;
+  /**
+   * The membership that preceded {@link current}. A new leader may raise the level while a change
+   * is uncommitted, so the uncommitted entries that only repeat the members count as one.
+   */
+  previous(commit: Index): Membership {
+    const { changes, current } = this;
+    const found = changes.findLast(({ index, membership }, at) =>
+      at < changes.length - 1 && (index <= commit || !hasSameMembers(membership, current))
+    );
+    return found?.membership ?? this.base;
   }
 
   /** The index of the entry that set {@link current}, or 0 for the base membership. */

@@ -180,7 +180,7 @@ export class Raft {
     const isCommitted = memberships.index <= log.commit;
     const effective = isCommitted || membership.outgoing.length > 0
       ? membership
-      : memberships.previous;
+      : memberships.previous(log.commit);
     const former = effective.outgoing.length > 0 ? effective.outgoing : effective.voters;
     return membership.voters.filter((id) => !former.includes(id));
   }

@@ -482,6 +482,11 @@ export interface RaftOptions {
    * entries.
    */
   readonly diskStallMs: number;
+  /**
+   * Returns the lowest feature level at which this node may lead. A new leader raises a lower one
+   * before its no-op. By default it keeps the level.
+   */
+  readonly leaderLevel?: (() => number) | undefined;
 }
 
 /** The state that storage recovered, from which a core starts. */

@@ -71,7 +71,7 @@ type HostSettingKeys =
   | "lease"
   | "raft"
   | "batchesFollower"
-  | "quiescentWritesLevel";
+  | "hasQuiescentWrites";
 type LogSettingKeys =
   | "newMachine"
   | "segmentBytes"
@@ -101,7 +101,7 @@ export class TestCluster extends VirtualTime {
   segmentBytes = 64 * 1024;
   quiesceAfterMs = 1_000;
   batchesFollower = false;
-  quiescentWritesLevel = Infinity;
+  hasQuiescentWrites = false;
   compaction: Compaction = "previous";
   earlyCheckpoints: EarlyCheckpointPolicy | undefined;
   /** Overrides of the production Raft settings. */
@@ -180,7 +180,7 @@ export class TestCluster extends VirtualTime {
     });
     const machine = this.newMachine();
     const raft = { ...raftOptions(TIMING, this.lease), ...this.raft };
-    const { compaction, sliceBytes, batchesFollower, quiescentWritesLevel } = this;
+    const { compaction, sliceBytes, batchesFollower, hasQuiescentWrites } = this;
     const observer = this.observer?.(node);
     const settings = {
       raft,
@@ -189,7 +189,7 @@ export class TestCluster extends VirtualTime {
       sliceBytes,
       observer,
       batchesFollower,
-      quiescentWritesLevel,
+      hasQuiescentWrites,
     };
     node.host.open({ group, machine, store, ...settings });
   }

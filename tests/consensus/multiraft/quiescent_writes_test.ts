@@ -23,7 +23,7 @@ async function quiescentCluster(
 ) {
   const cluster = new TestCluster(size, groups, seed, {
     compaction: "manual",
-    quiescentWritesLevel: QUIESCENT_WRITES_LEVEL,
+    hasQuiescentWrites: true,
     batchesFollower: true,
     quiesceAfterMs: 200,
     newMachine: () => new CheckedRegister(),

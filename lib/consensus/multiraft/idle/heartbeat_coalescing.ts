@@ -302,7 +302,7 @@ export class HeartbeatCoalescer {
     if (leader !== null && leader !== this.self && leader !== from) {
       this.context.send(leader, replica.group, [FrameKind.wake, null]);
     }
-    if (leader === this.self && replica.writesWhileQuiescent) this.wakeFollowers(replica);
+    if (leader === this.self && replica.staysQuiescent) this.wakeFollowers(replica);
     this.forgetGroup(replica);
     this.context.activate(replica);
     // `heardMs` is the time of the last contact with the leader.
@@ -502,7 +502,7 @@ export class HeartbeatCoalescer {
   }
 
   private setQuiescent(replica: Replica): void {
-    if (replica.writesWhileQuiescent || !replica.store.mark()) this.context.requestMark(replica);
+    if (replica.staysQuiescent || !replica.store.mark()) this.context.requestMark(replica);
     replica.quiescent = true;
     this.context.deactivate(replica);
   }

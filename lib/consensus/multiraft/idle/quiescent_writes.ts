@@ -52,11 +52,10 @@ export class QuiescentWrites {
 
   /** Returns whether a quiescent replica handles an input without waking. */
   admit(replica: Replica, input: Input, nowMs: number): boolean {
-    if (!replica.writesWhileQuiescent || replica.divergence.wantsChecksums) return false;
-    const { raft, readsWhileQuiescent } = replica;
-    const isRequest = input.kind === "propose" || (input.kind === "read" && readsWhileQuiescent);
-    if (!isRequest) {
-      return isPartOfWrite(input, raft) || (readsWhileQuiescent && isPartOfRead(input, raft));
+    if (!replica.staysQuiescent || replica.divergence.wantsChecksums) return false;
+    const { raft } = replica;
+    if (input.kind !== "propose" && input.kind !== "read") {
+      return isPartOfWrite(input, raft) || isPartOfRead(input, raft);
     }
     const { lastIndex } = raft;
     const unannounced = this.leaders.get(replica);

@@ -4,7 +4,7 @@
  */
 
 import { type ErrorCode, errorFromWire, toTrilogError, TrilogError } from "../../../base/errors.ts";
-import { FIRST_LEVEL } from "../../../base/stored_levels.ts";
+import { SERVED_LEVEL, SERVER_TOO_OLD } from "../../../base/levels.ts";
 import { pack, type Packable } from "../../../base/encoding/msgpack.ts";
 import { hmacSha256 } from "../../../base/encoding/sha256.ts";
 import { equalBytes } from "../../../base/encoding/bytes.ts";
@@ -36,7 +36,7 @@ export class DialHandshake {
    */
   private tryNextPasswordForm = () => false;
   /** The highest feature level that the other side supports. It is read-only for other classes. */
-  level: number = FIRST_LEVEL;
+  level: number = SERVED_LEVEL;
 
   /** `to` is the replica id expected at `address`, or null to accept any. */
   constructor(
@@ -67,6 +67,7 @@ export class DialHandshake {
     if (error !== null) return this.refusedUnproven(error);
     if (typeof nonce !== "string") throw handshake.badHandshake("a field is invalid");
     this.level = handshake.levelIn(nonce);
+    if (this.level < SERVED_LEVEL) return this.refused("unsupported_version", SERVER_TOO_OLD);
     this.transcript.push(payload.slice());
     this.hasSentProof = true;
     return { proof: this.prove(salt, iterations) };
@@ -174,7 +175,8 @@ function readAddresses(
 const UNPROVEN_REFUSALS: { readonly [Code in ErrorCode]?: string } = {
   unauthorized: "it requires a different token, user or password",
   too_many_attempts: "too many wrong passwords came from this address; wait a few seconds",
-  unsupported_version: "it uses a different protocol version",
+  unsupported_version: "it runs a release that this one cannot talk to " +
+    "(see docs/operations/upgrade.md)",
   wrong_cluster: "it belongs to another cluster",
   unavailable: "it has not received its cluster's users yet, or the handshake took too long. " +
     "A cluster that has lost all its data has no users until it is restored " +

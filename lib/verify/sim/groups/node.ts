@@ -6,7 +6,7 @@
 
 import { TrilogError } from "../../../base/errors.ts";
 import { HIGHEST_LEVEL } from "../../../base/levels.ts";
-import { FIRST_LEVEL, QUIESCENT_WRITES_LEVEL } from "../../../base/stored_levels.ts";
+import { FIRST_LEVEL } from "../../../base/stored_levels.ts";
 import { silentLogger } from "../../../base/logging/logger.ts";
 import type { Packable } from "../../../base/encoding/msgpack.ts";
 import type { Prng } from "../../../base/prng.ts";
@@ -194,7 +194,7 @@ export class SimNode extends SimMachine {
       compaction: system.compaction,
       // One node in three sends every entry to both followers, so that most runs cover both ways.
       batchesFollower: this.world.nodes.indexOf(this) % 3 !== 2,
-      quiescentWritesLevel: system.compaction === "manual" ? QUIESCENT_WRITES_LEVEL : undefined,
+      hasQuiescentWrites: system.compaction === "manual",
       sliceBytes: options.sliceBytes,
       rejoinFence: this.hostedGroups.rejoinFences.get(group.name),
     });
