@@ -1,27 +1,20 @@
 /**
- * At level 9 this build's state machines must behave exactly as those of the release of that level.
- * A difference means that a change needs a new feature level.
+ * At level 9 this build's state machines must behave exactly as those of the release of that level,
+ * because both run in one cluster during an upgrade. A difference means that a change needs a new
+ * feature level. The simulations run this build's servers, whose commands the release must
+ * understand. The recorded logs rise to level 9 from lower ones.
  */
 
 import { NINTH_LEVEL } from "../../lib/base/stored_levels.ts";
-import { GroupMachine } from "../../lib/coordinator/machine.ts";
-import { sweepCases, sweepSize } from "../runner/sweeps.ts";
+import { sweepSize } from "../runner/sweeps.ts";
 import { seedsFrom } from "../verify/sim/clean_run.ts";
-import { LEVEL_9_RELEASE, PREVIOUS_RELEASE } from "./builds.ts";
+import { LEVEL_9_RELEASE } from "./builds.ts";
 import { LEVEL_9_LOGS } from "./level_9_logs.ts";
-import { simulatedLoads } from "./simulated_loads.ts";
-import { declareComparisons, generatedLoads, type Load, simulateCluster } from "./twins.ts";
+import { SIMULATED_LOADS } from "./simulated_loads.ts";
+import { declareComparisons, generatedLoads, recordedLoads } from "./twins.ts";
 
-const level = NINTH_LEVEL;
-
-const simulated: Load[] = [
-  ...simulatedLoads(level),
-  ["large values", GroupMachine, () => simulateCluster(1, level, level, ["agents"])],
-  ["late signals", GroupMachine, () => simulateCluster(1, level, level, ["carts"])],
-];
-
-// CI runs the simulations only once a higher level exists, because they take half a minute.
-declareComparisons(level, LEVEL_9_RELEASE, [
+declareComparisons(NINTH_LEVEL, LEVEL_9_RELEASE, [
   ...generatedLoads(LEVEL_9_LOGS, seedsFrom(1, sweepSize({ sample: 2, full: 10 }))),
-  ...sweepCases(simulated, () => PREVIOUS_RELEASE === LEVEL_9_RELEASE),
+  ...recordedLoads("upgrades"),
+  ...SIMULATED_LOADS,
 ]);

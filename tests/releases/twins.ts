@@ -5,16 +5,15 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { toFileUrl } from "@std/path";
+import { equalBytes } from "../../lib/base/encoding/bytes.ts";
 import { pack } from "../../lib/base/encoding/msgpack.ts";
 import type { ApplyContext, StateMachine } from "../../lib/consensus/multiraft/state_machine.ts";
 import { restoreState } from "../../lib/consensus/multiraft/snapshots/state_stream.ts";
-import { drawPlan } from "../../lib/verify/sim/mix/generator.ts";
-import { PRESETS } from "../../lib/verify/sim/mix/presets.ts";
-import { simulate } from "../../lib/verify/sim/simulate.ts";
 import { hasSources, sourcesOf } from "./builds.ts";
 import { type LogGenerator, uncoveredFeatures } from "./generated_logs.ts";
 import { findInCheckout } from "./layouts.ts";
 import { MACHINES } from "./machine_sources.ts";
+import { readRecordings, replay } from "./recorded_logs.ts";
 
 /** A class of this build, and its file below `lib`. */
 type MachineSource = readonly [{ readonly name: string; readonly prototype: StateMachine }, string];
@@ -92,11 +91,14 @@ export class Twins {
     name: string,
     at: ApplyContext,
     what: string,
-    current: unknown,
-    old: unknown,
+    current: Uint8Array | number,
+    old: Uint8Array | number,
   ): void {
     this.compared.set(name, (this.compared.get(name) ?? 0) + 1);
-    if (String(current) !== String(old)) this.differences.push(`${name}: ${what} at ${at.index}`);
+    const isSame = typeof current === "number"
+      ? current === old
+      : equalBytes(current, old as Uint8Array);
+    if (!isSame) this.differences.push(`${name}: ${what} at ${at.index}`);
   }
 
   [Symbol.dispose](): void {
@@ -118,13 +120,28 @@ export function generatedLoads(
   ]);
 }
 
-export function declareComparisons(level: number, release: string, loads: readonly Load[]): void {
+/** Returns the replays of one file of `logs`, with one load for each state machine. */
+export function recordedLoads(file: string): Load[] {
+  const byMachine = Map.groupBy(readRecordings(file), ([, machine]) => machine);
+  return Array.from(byMachine, ([name, recordings]) => [
+    `recorded logs (${recordings.map(([title]) => title).join("; ")})`,
+    { name },
+    () => Promise.resolve(recordings.flatMap(([, , logs]) => logs).forEach(replay)),
+  ]);
+}
+
+export function declareComparisons(
+  level: number,
+  release: string,
+  loads: readonly Load[],
+  machines: readonly MachineSource[] = MACHINES,
+): void {
   for (const [load, { name }, run] of loads) {
     Deno.test(
       `at feature level ${level} the state machines behave as those of ${release}: ${load}`,
       { ignore: !hasSources(release) },
       async () => {
-        using twins = await Twins.start(release, MACHINES);
+        using twins = await Twins.start(release, machines);
         await run();
         assertEquals(twins.differences.slice(0, 5), []);
         const count = twins.compared.get(name)!;
@@ -132,25 +149,4 @@ export function declareComparisons(level: number, release: string, loads: readon
       },
     );
   }
-}
-
-/**
- * Simulates a cluster with faults, and by default with producers, consumers, workers and
- * transactions. It has the real limits, as the twins do.
- */
-export async function simulateCluster(
-  seed: number,
-  oldLevel: number,
-  newLevel = oldLevel,
-  workloads = ["messages", "consumers", "jobs", "transactions"],
-) {
-  const plan = drawPlan(seed, {
-    ...PRESETS.cluster,
-    workloads: () => workloads,
-    cluster: { isUpgraded: newLevel > oldLevel, oldLevel, newLevel, limits: {}, hasOracles: true },
-    level: oldLevel,
-    loadMs: 10_000,
-  });
-  const { outcome, detail } = await simulate(seed, { plan });
-  assertEquals({ seed, outcome, detail }, { seed, outcome: "ok", detail: "" });
 }
