@@ -107,7 +107,7 @@ export class HttpApi extends HttpRouter {
   constructor(options: HttpApiOptions) {
     const { client, observation, admission: { access } } = options;
     // The router handles the session routes itself.
-    const handlers: Handlers<Omit<typeof ROUTES, "POST /session" | "DELETE /session">> = {
+    const handlers: Handlers<Omit<typeof ROUTES, `${string} /session`>> = {
       ...topicHandlers(client),
       ...messageHandlers(client),
       ...partitionHandlers(client),

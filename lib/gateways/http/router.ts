@@ -32,7 +32,7 @@ import { RoutePath } from "./schema/route_paths.ts";
 import { Sessions } from "./server/sessions.ts";
 import { labelledMetric } from "../../base/metric_catalog.ts";
 import { Histogram, type MetricFamily } from "../../base/metrics.ts";
-import { harmlessBecause } from "../../base/requests/effects.ts";
+import { harmlessBecause, READ } from "../../base/requests/effects.ts";
 import { StallMonitor } from "../../base/requests/stall_monitor.ts";
 import { ReceivedRequest } from "../../base/requests/received_request.ts";
 import { attemptOf, MAX_ARRIVAL_AGE_MS } from "./server/attempt_headers.ts";
@@ -91,9 +91,8 @@ export class HttpRouter {
     this.sessions = new Sessions(sessionKey, admission, clock);
     this.stalls = options.stalls ?? new StallMonitor(clock);
     this.refusals = new OtherClusterRefusals(clock, options.managers);
-    for (
-      const route of [...options.routes, this.signIn(), this.signOut(), ...options.pages ?? []]
-    ) {
+    const sessionRoutes = [this.currentSession(), this.signIn(), this.signOut()];
+    for (const route of [...options.routes, ...sessionRoutes, ...options.pages ?? []]) {
       const methods = this.routes.get(route.path) ?? new Map<string, Route>();
       this.routes.set(route.path, methods.set(route.method, route));
       this.paths.set(route.path, new RoutePath(route.path));
@@ -135,6 +134,20 @@ export class HttpRouter {
       if (candidate.matches(path, segments)) return this.routes.get(candidate.route);
     }
     return undefined;
+  }
+
+  /** Returns the route from which a page learns that its session has ended or been replaced. */
+  private currentSession(): Route {
+    return {
+      method: "GET",
+      path: "/session",
+      effect: READ,
+      run: ({ principal, headers: { authorization = "", cookie = "" } }: Exchange) => {
+        const user = principal.kind === "user" ? principal.name : null;
+        const expiresAtMs = authorization === "" ? this.sessions.expiryOf(cookie) : undefined;
+        return Promise.resolve(success({ user, expires_at_ms: expiresAtMs ?? null }));
+      },
+    };
   }
 
   /** Returns the route that starts a browser session. */

@@ -7,6 +7,7 @@ import feedWorker from "./page/feed_worker.js" with { type: "text" };
 import groupApp from "./page/group_app.js" with { type: "text" };
 import icon from "./page/icon.svg" with { type: "text" };
 import preact from "./page/preact.js" with { type: "text" };
+import session from "./page/session.js" with { type: "text" };
 import store from "./page/store.js" with { type: "text" };
 import findingLinks from "./page/cluster/finding_links.js" with { type: "text" };
 import findings from "./page/cluster/findings.js" with { type: "text" };
@@ -79,6 +80,7 @@ const FILES: Readonly<Record<string, string>> = {
   "icon.svg": icon,
   // The folder `page` is not part of the URL, and one `..` too many would leave a proxy's path.
   "preact.js": preact.replace("../../web/", "../web/"),
+  "session.js": session,
   "store.js": store,
   "cluster/finding_links.js": findingLinks,
   "cluster/findings.js": findings,

@@ -62,6 +62,18 @@ export const API_ROUTES = {
     answers: "application/json",
     isLenient: true,
   },
+  "GET /session": {
+    operation: "getSession",
+    effect: READ,
+    does: "name the caller, and tell when its browser session expires",
+    answers: {
+      user: required(nullable(text), "The user's name, or null for a token or no login."),
+      expires_at_ms: required(
+        nullable(whole),
+        "The end of the session in milliseconds since 1970, or null without a session cookie.",
+      ),
+    },
+  },
   "POST /session": {
     operation: "startSession",
     effect: harmlessBecause("it only sets a cookie"),

@@ -3,6 +3,7 @@
 
 import { html, render, useEffect, useState } from "./preact.js";
 import { connect, entriesOf, store, useStore } from "./store.js";
+import { bindToSession, needsSignIn } from "./session.js";
 import { Note } from "./shared/components.js";
 import { ago, time } from "./shared/formatters.js";
 import { SignIn, SignOut, ThemeButton } from "./shared/frame.js";
@@ -100,7 +101,7 @@ function App() {
     <${ConnectionBanner} />
     <main class=${store.link}>
           <h1 class="hidden">${title}</h1>
-          ${store.needsToken
+          ${needsSignIn()
             ? html`<${SignIn} />`
             : isLoading
             ? html`<${Note} kind="loading">Loading the cluster status …<//>`
@@ -108,5 +109,6 @@ function App() {
   `;
 }
 
-connect();
+await bindToSession();
+if (!needsSignIn()) connect();
 render(html`<${App} />`, document.getElementById("app"));

@@ -35,9 +35,8 @@ function send(message) {
 
 globalThis.onconnect = ({ ports: [port] }) => {
   ports.add(port);
-  port.onmessage = ({ data }) => {
-    if (data === "again") reopen();
-    if (data !== "closed") return;
+  // A tab's only message says that it has closed.
+  port.onmessage = () => {
     ports.delete(port);
     if (ports.size > 0) return;
     source.close();

@@ -2,7 +2,7 @@
 // group (the findings), and that group's internal state. A key-value node also shows its keys.
 
 import { html, render, useEffect } from "./preact.js";
-import { checkToken, store, useStore } from "./store.js";
+import { bindToSession, needsSignIn } from "./session.js";
 import { Waiting } from "./shared/components.js";
 import { useResponse } from "./shared/requests.js";
 import { SignIn, SignOut, ThemeButton } from "./shared/frame.js";
@@ -13,11 +13,7 @@ import { Raft } from "./cluster/raft.js";
 const POLL_INTERVAL_MS = 1_000;
 
 function App() {
-  useStore();
   const { answer: response, failure } = useResponse("/dashboard/group_state", POLL_INTERVAL_MS);
-  useEffect(() => {
-    if (failure !== null) void checkToken();
-  }, [failure]);
   const name = response === null ? "trilog" : `${response.node} · ${response.group}`;
   useEffect(() => {
     document.title = `${name} · trilog`;
@@ -35,7 +31,7 @@ function App() {
     `}
     <main class=${failure === null ? "live" : "lost"}>
       <h1 class="hidden">Raft group</h1>
-      ${store.needsToken
+      ${needsSignIn()
         ? html`<${SignIn} />`
         : response === null
         ? html`<${Waiting} failure=${failure} text="Loading the nodes' state …" />`
@@ -50,4 +46,5 @@ function App() {
   `;
 }
 
+await bindToSession();
 render(html`<${App} />`, document.getElementById("app"));

@@ -3,13 +3,11 @@
 
 import { useEffect, useState } from "./preact.js";
 import { parseExactly } from "./jobs/job_text.js";
+import { proxyFailure, sessionId } from "./session.js";
 import { sendChange } from "./shared/request_ids.js";
 
 /** The connection counts as lost after this long without an update. */
 const CONNECTION_TIMEOUT_MS = 4_000;
-
-/** The page notes a login in `localStorage`, because scripts cannot see the session cookie. */
-const SIGNED_IN_KEY = `signed in at ${new URL(".", globalThis.location ?? "file:///").pathname}`;
 
 export const store = {
   /** The values by key, such as `server/b1`. The server builds them in `dashboardStateOf`. */
@@ -23,7 +21,6 @@ export const store = {
   newsMs: 0,
   /** The server's clock minus this browser's. */
   offsetMs: 0,
-  needsToken: false,
 };
 
 const listeners = new Set();
@@ -63,7 +60,6 @@ export function entriesOf(kind) {
 function handleEvent({ name, data }) {
   if (name === "lost") {
     if (store.link === "live") store.link = "lost";
-    void checkToken();
     return scheduleRedraw();
   }
   const update = JSON.parse(data);
@@ -77,7 +73,6 @@ function handleEvent({ name, data }) {
     if (update.point !== null) store.points = [...store.points.slice(-299), update.point];
   }
   store.link = "live";
-  store.needsToken = false;
   store.newsMs = Date.now();
   store.offsetMs = update.nowMs - store.newsMs;
   scheduleRedraw();
@@ -85,20 +80,6 @@ function handleEvent({ name, data }) {
 
 /** The page cannot import lib/base/async/ignored_failures.ts, which explains this function. */
 export const ignoreBecause = (_reason, fallback) => () => fallback;
-
-/** Checks whether the event stream failed because the user must sign in. */
-export async function checkToken() {
-  const stop = new AbortController();
-  const response = await fetch("dashboard/events", { signal: stop.signal }).catch(
-    ignoreBecause("the page shows that it is disconnected", null),
-  );
-  stop.abort();
-  if (response?.status !== 401) return;
-  store.needsToken = true;
-  scheduleRedraw();
-}
-
-let connection = null;
 
 export function connect() {
   setInterval(() => {
@@ -108,10 +89,10 @@ export function connect() {
     scheduleRedraw();
   }, 1_000);
   if (globalThis.SharedWorker !== undefined) {
-    connection = new SharedWorker("dashboard/feed_worker.js", { name: "trilog" }).port;
-    connection.onmessage = ({ data }) => handleEvent(data);
-    addEventListener("pagehide", () => connection.postMessage("closed"));
-    addEventListener("pageshow", ({ persisted }) => persisted && location.reload());
+    // A worker replays its events to each new tab, so every session has its own.
+    const { port } = new SharedWorker("dashboard/feed_worker.js", { name: sessionId() });
+    port.onmessage = ({ data }) => handleEvent(data);
+    addEventListener("pagehide", () => port.postMessage("closed"));
     return;
   }
   openEventStream();
@@ -129,39 +110,9 @@ function openEventStream() {
   });
 }
 
-/** Exchanges a token or password for a session cookie that scripts cannot read. */
-export async function signIn(user, secret) {
-  const login = new TextEncoder().encode(`${user}:${secret}`);
-  const authorization = user === ""
-    ? `Bearer ${secret}`
-    : `Basic ${btoa(String.fromCharCode(...login))}`;
-  const headers = { authorization, "content-type": "application/json" };
-  const response = await fetch("session", { method: "POST", headers, body: "{}" });
-  if (!response.ok) throw new Error((await fieldsOf(response)).message);
-  localStorage.setItem(SIGNED_IN_KEY, "yes");
-  store.needsToken = false;
-  connection?.postMessage("again");
-  if (connection === null) location.reload();
-  scheduleRedraw();
-}
-
-export function isSignedIn() {
-  return !store.needsToken && localStorage.getItem(SIGNED_IN_KEY) !== null;
-}
-
-/** Deletes the session cookie, and ends the event stream that all tabs share. */
-export async function signOut() {
-  const headers = { "content-type": "application/json" };
-  const response = await fetch("session", { method: "DELETE", headers });
-  if (!response.ok && response.status !== 401) throw new Error((await fieldsOf(response)).message);
-  localStorage.removeItem(SIGNED_IN_KEY);
-  connection?.postMessage("again");
-  location.reload();
-}
-
 /** Reads a response of the API. The error pages of a proxy are not JSON. */
 function fieldsOf(response, parse = JSON.parse) {
-  const message = `Cannot reach this manager: a proxy answered with status ${response.status}`;
+  const message = proxyFailure(response);
   return response.text().then(parse).catch(
     ignoreBecause("the status says more than a syntax error", { message }),
   );

@@ -68,6 +68,7 @@ const apiRows: readonly Row[] = [
   row("nothing", "GET /health/ready"),
   row("login", "GET /"),
   row("login", "GET /openapi.json"),
+  row("login", "GET /session"),
   row("login", "POST /session"),
   row("login", "DELETE /session"),
   row("login", "GET /topics/{topic}"),

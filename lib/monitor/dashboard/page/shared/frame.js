@@ -2,7 +2,7 @@
 // and the single-group page share.
 
 import { html, useEffect, useState } from "../preact.js";
-import { isSignedIn, signIn, signOut } from "../store.js";
+import { canSignOut, signIn, signOut } from "../session.js";
 import { Note, options } from "./components.js";
 
 export function ThemeButton() {
@@ -19,7 +19,7 @@ export function ThemeButton() {
 
 export function SignOut() {
   const [failure, setFailure] = useState(null);
-  if (!isSignedIn()) return null;
+  if (!canSignOut()) return null;
   const click = () => signOut().catch((error) => setFailure(error.message));
   return html`<button class="small signout" title=${failure} onClick=${click}>
     ${failure === null ? "Sign out" : "Not signed out. Try again"}</button>`;
