@@ -45,7 +45,6 @@ export const MARKS = {
   sqs_lost_receive_resumed: "The messages of a lost receive or move were found again.",
   move_outlasted_its_count: "A move task had used up its count while earlier messages remained.",
   offset_import_joined: "A request joined an import of offsets that was in flight.",
-  schedules_suspended: "Schedules were suspended because the clock was far ahead.",
   retention_suspended: "Retention by age was suspended because the clock was far ahead.",
   retention_on_full_disk: "A full disk made a broker delete messages without an entry.",
   checkpoint_awaited_history:

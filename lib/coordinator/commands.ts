@@ -302,7 +302,7 @@ const commandTypes = {
     nextAtMs: t.nullable(t.whole),
     lastAtMs: t.nullable(t.whole),
   }),
-  /** Records the time against which the next leader checks its clock before it sends ticks. */
+  /** Only logs of feature level 3 have it. It records the time that a leader last trusted. */
   record_clock: defineCommand(126, { trustedMs: t.whole, jumpedToMs: t.whole }),
   /** Leaves the rate counters to the next leader. It requires feature level 6. */
   pass_rates: defineCommand(187, { groups: t.list(passedGroup) }),

@@ -366,7 +366,7 @@ export class GroupMachine implements StateMachine {
       case "end_transaction":
         return catchRefusal(() => identityResponse.encode(transactions.end(command, context)));
       case "transfer_transactional_id":
-        // Earlier builds do not know this command and return false.
+        // The levels that lack this command ignore it.
         if (levelOf(context) < TRANSACTION_OWNERS_LEVEL) return false;
         transactions.transfer(command);
         return true;

@@ -25,7 +25,7 @@ export const deadLetterMutants: readonly Mutant[] = [
   },
   {
     name: "second-level-letter-sent-again",
-    file: "lib/coordinator/jobs/compat/second_level_letters.ts",
+    file: "lib/coordinator/jobs/migrations/second_level_letters.ts",
     find: "return identities.has(letterIdentity(source, job.from, null));",
     put: "return false;",
     breaks: "A kill after the rise to level 3 stores a batch of dead letters twice.",

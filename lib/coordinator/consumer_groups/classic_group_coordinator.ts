@@ -3,7 +3,7 @@
  * SyncGroup, Heartbeat and LeaveGroup, with the static membership of KIP-345), in which one member
  * assigns the partitions. Brokers forward the members' requests, and repeat a request for as long
  * as that request is waiting for other members. The coordinator runs on the leader of the group's
- * coordinator partition or, at feature level 1, on the leader of the managers.
+ * coordinator partition.
  * `state/kafka_groups.ts` describes the group states and the effects of crashes.
  */
 
@@ -163,7 +163,7 @@ export class ClassicGroupCoordinator {
     const { leadership } = this.options;
     const { group, maxWaitMs } = request;
     leadership.require(`join group ${group}`);
-    if (this.classicMembers.serves(group)) return await this.classicMembers.join(request, call);
+    if (this.classicMembers.serves(group)) return await this.classicMembers.join(request);
     const member = joinedMember(request);
     const refusal = this.joinRefusal(request, member);
     if (refusal !== "none") return refusedJoin(refusal);

@@ -5,11 +5,8 @@
  */
 
 import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
-import { sleep } from "../../base/time/clock.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import { RecentMap } from "../../base/collections/lru.ts";
-import type { Call } from "../../consensus/net/rpc.ts";
 import { isReplaceable } from "../../protocol/groups/classic_consumers.ts";
 import { storedGroupName } from "../../protocol/groups/group_names.ts";
 import { subscribedTopics } from "../../protocol/groups/kafka_assignment.ts";
@@ -48,9 +45,6 @@ export interface SharedMembership {
 
 type MemberIdentity = Omit<KafkaHeartbeatRequest, "commits">;
 
-/** The number of waiting members that are remembered, so that each is logged only once. */
-const MAX_LOGGED_MEMBERS = 1_000;
-
 export class ClassicMembers {
   /** When each member that has not sent SyncGroup yet has joined. */
   private readonly joinedAtMs = new WeakMap<ClassicMembership, number>();
@@ -58,7 +52,6 @@ export class ClassicMembers {
   private readonly askedAtMs = new WeakMap<ClassicMembership, number>();
   /** When each member was first told to release each partition that it still owns. */
   private readonly revokedAtMs = new WeakMap<ClassicMembership, ReadonlyMap<string, number>>();
-  private readonly loggedMembers = new RecentMap<string, true>(MAX_LOGGED_MEMBERS);
 
   constructor(
     private readonly options: GroupContext,
@@ -70,8 +63,8 @@ export class ClassicMembers {
     return this.membersOf(group).length > 0;
   }
 
-  async join(request: JoinKafkaGroupRequest, call: Call): Promise<JoinKafkaGroupResponse> {
-    const { leadership, refreshTopics, supportsMigration } = this.options;
+  async join(request: JoinKafkaGroupRequest): Promise<JoinKafkaGroupResponse> {
+    const { leadership, refreshTopics } = this.options;
     const { group, isNew, protocolType } = request;
     const joined = joinedMember(request);
     const offered = joined.protocols.find((protocol) => isReplaceable(protocolType, protocol));
@@ -80,7 +73,6 @@ export class ClassicMembers {
     }
     const refusal = this.joinRefusal(request, joined);
     if (refusal !== "none") return refusedJoin(refusal);
-    if (!supportsMigration()) return await this.waitForEmptyGroup(request, call);
     if (!isNew) this.shared().recordHeartbeat(group, joined.id, joined.host);
     await refreshTopics(subscribedTopics(protocolType, offered.metadata));
     const former = this.classicOf(group, joined.id);
@@ -139,25 +131,6 @@ export class ClassicMembers {
     return fits && bytes <= limits.kafkaGroupBytes ? "none" : "group_full";
   }
 
-  /**
-   * Holds a join below feature level 4, where a group has members of only one kind. The broker
-   * repeats the join until the other members have left. Clients would treat a refusal as fatal.
-   */
-  private async waitForEmptyGroup(
-    { group, member, client, host, maxWaitMs }: JoinKafkaGroupRequest,
-    call: Call,
-  ): Promise<JoinKafkaGroupResponse> {
-    const { logger, clock } = this.options;
-    if (this.loggedMembers.get(member) === undefined) {
-      const message = "a member of Kafka's classic protocol waits until the other members have " +
-        "left, because the cluster is below feature level 4";
-      logger.warn(message, { group, client, host });
-    }
-    this.loggedMembers.set(member, true);
-    await sleep(clock, Math.min(maxWaitMs, call.deadlineMs / 2));
-    return WAITING_TO_JOIN;
-  }
-
   /** Answers SyncGroup. The caller has waited for a read barrier. */
   sync(request: SyncKafkaGroupRequest): SyncKafkaGroupResponse {
     const refuse = (refusal: KafkaGroupRefusal) => {
@@ -178,12 +151,7 @@ export class ClassicMembers {
   async heartbeat(request: KafkaHeartbeatRequest): Promise<KafkaHeartbeatResponse> {
     const { born, generation } = this.options.machine.state.groups.get(request.group)!;
     const member = this.currentMember(request);
-    if (typeof member === "string") {
-      // The commits of the other members are checked here first, and the broker checks them again
-      // if the member is unknown. Below feature level 4, there are only such members.
-      const isOther = request.commits && !this.options.supportsMigration();
-      return { refusal: isOther ? "unknown_member" : member, born, memberEpoch: null };
-    }
+    if (typeof member === "string") return { refusal: member, born, memberEpoch: null };
     const refusal = await this.nextStep(request, member);
     return {
       refusal,

@@ -1,7 +1,4 @@
-/**
- * This module defines what the group coordinators need from the server that runs them. That server
- * is the leader of a coordinator partition or, at feature level 1, the leader of the managers.
- */
+/** The group coordinators need the following from the leader of their coordinator partition. */
 
 import type { Clock } from "../../base/time/clock.ts";
 import type { Logger } from "../../base/logging/logger.ts";
@@ -77,8 +74,6 @@ export interface GroupContext {
   readonly serve: ServeGroups;
   /** Returns whether a work group has this name, so that no consumer group can be given it. */
   readonly isWorkGroup: (group: string) => boolean;
-  /** Returns whether the feature level allows members of both protocols in one group. */
-  readonly supportsMigration: () => boolean;
   /** Returns whether heartbeats can reach this server. No session expires while they cannot. */
   readonly canReceiveHeartbeats: () => boolean;
   /**

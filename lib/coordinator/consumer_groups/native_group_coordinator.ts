@@ -2,8 +2,7 @@
  * This module coordinates the consumer groups whose partitions are assigned by the server. These
  * are the groups of trilog's native clients and of Kafka clients that use the consumer protocol of
  * KIP-848. The coordinator handles joins and heartbeats, and expels members whose sessions have
- * expired. It runs on the leader of the group's coordinator partition or, at feature level 1, on
- * the leader of the managers.
+ * expired. It runs on the leader of the group's coordinator partition.
  */
 
 import { ChangeNotifier } from "../../base/async/change_notifier.ts";
@@ -256,7 +255,6 @@ export class NativeGroupCoordinator {
 
   private async join(request: JoinGroupRequest, call: Call): Promise<GroupGeneration> {
     const { group } = request;
-    // The state machine applies the limit of its feature level, which may rise with this join.
     refuseTopicCount({
       groupsShare: this.options.machine.state.groupsShare,
       allowsLargeGroups: true,
@@ -307,8 +305,7 @@ export class NativeGroupCoordinator {
   }
 
   private needsUpgrade(group: string): boolean {
-    const { machine: { state }, supportsMigration } = this.options;
-    return Boolean(state.kafkaGroups.get(group)?.members.length) && supportsMigration();
+    return Boolean(this.options.machine.state.kafkaGroups.get(group)?.members.length);
   }
 
   /**

@@ -47,7 +47,7 @@ export interface CoordinatorOffsets {
 
 /** The offsets that the message partitions led by this broker have stored at feature level 1. */
 export interface UnmigratedOffsets {
-  /** Creates the coordinator partitions if the cluster's feature level allows it. */
+  /** Creates the coordinator partitions unless they exist. */
   prepare(): Promise<void>;
   storedOffsets(): Iterable<StoredOffsetTables>;
   /** Moves the offsets to the coordinator partitions. */

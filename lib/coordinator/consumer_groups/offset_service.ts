@@ -2,7 +2,7 @@
  * This module implements the requests that claim a partition for a consumer group, and that commit
  * and read the group's offset. A claim records a member's generation in the partition's offsets,
  * and so fences the members of earlier generations. The group's coordinator serves these requests.
- * The partition's leader serves them too, for clients of earlier releases.
+ * The partition's leader serves them too, for clients whose coordinator is slow.
  *
  * The request field `born` is the generation in which the group was created. It distinguishes the
  * group from a deleted group of the same name.

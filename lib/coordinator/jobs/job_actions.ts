@@ -92,8 +92,7 @@ export function* separatingVersioned(
 
 /**
  * In an ordered group, blocks retried dead jobs in the same entry that revives them. Otherwise they
- * would count as delivered and waiting, which would give them their keys ahead of other jobs. It
- * needs feature level 3.
+ * would count as delivered and waiting, which would give them their keys ahead of other jobs.
  */
 export function blockRevived(
   { ordered }: WorkGroup["settings"],

@@ -44,7 +44,7 @@ const clockRecord = t.record({
   /** The time to which the clock has jumped since then, or 0 if it has not jumped. */
   jumpedToMs: t.whole,
 });
-export type ClockRecord = t.Decoded<typeof clockRecord>;
+type ClockRecord = t.Decoded<typeof clockRecord>;
 
 const NO_CLOCK_RECORD: ClockRecord = { trustedMs: 0, jumpedToMs: 0 };
 

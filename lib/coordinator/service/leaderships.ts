@@ -32,6 +32,7 @@ import type { Marks } from "../../base/marks.ts";
 import { TableLimits } from "./table_limits.ts";
 import type { MessageSource } from "../jobs/message_source.ts";
 import { valueTransport } from "../workflows/values/value_transport.ts";
+import { wasRaisedFromSecondLevel } from "../jobs/migrations/released_jobs.ts";
 
 export interface CoordinatorServiceOptions {
   readonly clock: Clock;
@@ -50,8 +51,6 @@ export interface CoordinatorServiceOptions {
   /** Lets a simulation stand between each new coordinator and the source of its messages. */
   readonly wrapMessages?: ((source: MessageSource, clock: Clock) => MessageSource) | undefined;
   readonly afterBackupDelay?: ((delayMs: number) => void) | undefined;
-  /** Returns the cluster's feature level, or null if it is not known yet. */
-  readonly clusterLevel: () => number | null;
   /** Returns the coordinator partitions that have a replica on this broker. */
   readonly coordinatorPartitions: () => Iterable<CoordinatorPartition>;
   /** Like `coordinatorPartitions`, but it also knows them before the first assignments arrive. */
@@ -159,14 +158,11 @@ export class Leaderships {
         deadlineMs,
         pin: { raftGroupId },
       });
-    const clusterLevel = () =>
-      Math.max(coordinatorPartition.replica.level, this.options.clusterLevel() ?? 0);
     const groupCoordinator = new MembershipService({
       ...context,
       clock: withWallTime(context.clock, () => context.time.settledMs()),
       epoch: coordinatorPartition.epoch,
       leaderLimits: this.tableLimits.budgetOf(coordinatorPartition).limits,
-      clusterLevel,
       barrier: () => coordinatorPartition.replica.readBarrier(),
       managers: client.managers,
       requireConsume: (call, topic) => access.authorize(call.principal, "consume", topic),
@@ -196,7 +192,7 @@ export class Leaderships {
     const work = coordinatorPartition.machine.hasWork
       ? this.newWorkCoordinator(coordinatorPartition, term)
       : null;
-    const scheduler = new Scheduler({ ...context, client, clusterLevel });
+    const scheduler = new Scheduler({ ...context, client });
     return { term, offsetManager, groupCoordinator, transactions, scheduler, work };
   }
 
@@ -221,8 +217,7 @@ export class Leaderships {
       scanBudget: this.scanBudget,
       afterRound: this.options.afterRound,
       observeRounds: this.options.observeRounds,
-      level: () => replica.level,
-      clusterLevel: () => this.options.clusterLevel() ?? replica.level,
+      wasRaisedFromSecondLevel: wasRaisedFromSecondLevel(replica),
       barrier: () => replica.mayReadLocally ? Promise.resolve() : replica.readBarrier(),
       valueRoomBytes: () => roomForResults(coordinatorPartition),
       backdatedCommands: (step) => backdatedCommands(replica, step),

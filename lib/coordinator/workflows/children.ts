@@ -148,14 +148,17 @@ function applyCancellation({ state }: StepContext, { token }: ParentLink, child:
 }
 
 /** Returns whether a child reports its death only when it leaves the list of dead jobs. */
-export function defersDeath({ link, hasReportedDeath }: JobRecord, level: number): boolean {
-  return level >= REPAIRABLE_CHILDREN_LEVEL && link !== null && isRepairable(link) &&
-    !hasReportedDeath;
+export function defersDeath(record: JobRecord, level: number): boolean {
+  return level >= REPAIRABLE_CHILDREN_LEVEL && awaitsRepair(record);
+}
+
+function awaitsRepair({ link, hasReportedDeath }: JobRecord): boolean {
+  return link !== null && isRepairable(link) && !hasReportedDeath;
 }
 
 /** Returns whether a dead job is a child whose parent has been told of its death. */
-export function isReportedChild(record: JobRecord | undefined, level: number): boolean {
-  return record !== undefined && record.link !== null && !defersDeath(record, level);
+export function isReportedChild(record: JobRecord | undefined): boolean {
+  return record !== undefined && record.link !== null && !awaitsRepair(record);
 }
 
 /** Returns whether a child can still report its ending. The child's partition must have scanned it. */

@@ -4,7 +4,7 @@
  * to its key if it is running, invisible, or waiting after a delivery.
  */
 
-import { mayBeReleased } from "../compat/released_jobs.ts";
+import { trustsPastDueTimes } from "../migrations/released_jobs.ts";
 import { classesOf, classesOfQueues, type JobRange } from "../table/job_states.ts";
 import type { WorkTable } from "../table/work_table.ts";
 
@@ -32,13 +32,14 @@ export class KeyRecovery {
   private from = 0;
   private readonly blockedEnd: number;
   private readonly releasedEnd: number;
+  private readonly trustsPastDueTimes: boolean;
 
-  /** `secondLevelEnd` is described in `released_jobs.ts`. */
-  constructor(private readonly table: WorkTable, private readonly secondLevelEnd: number) {
+  constructor(private readonly table: WorkTable, wasRaisedFromSecondLevel: boolean) {
     let end = 0;
     for (const { to } of table.listIn(["blocked"])) end = to;
     this.blockedEnd = end;
     this.releasedEnd = table.recordsAllDeliveries ? 0 : table.touchedTo;
+    this.trustsPastDueTimes = trustsPastDueTimes(table, wasRaisedFromSecondLevel);
   }
 
   get isComplete(): boolean {
@@ -80,7 +81,7 @@ export class KeyRecovery {
 
   private belongsTo(pass: RecoveryPass, jobs: JobRange, nowMs: number): boolean {
     const isBlocked = jobs.state === "blocked";
-    if (pass === "released") return mayBeReleased(jobs, nowMs, this.secondLevelEnd);
+    if (pass === "released") return jobs.dueAtMs > (this.trustsPastDueTimes ? 0 : nowMs);
     if (pass === "delivered") return !isBlocked || jobs.attempts > 0;
     return pass !== "undelivered" || isBlocked || jobs.dueAtMs <= nowMs;
   }

@@ -28,7 +28,7 @@ export interface JobRequest {
   readonly request: WorkRequest;
   readonly worker: Worker;
   /** The jobs that the request has been assigned, and their total size by {@link sizeOfJob}. */
-  readonly jobs: AssignedJob[];
+  jobs: AssignedJob[];
   bytes: number;
   /** The delivery id for the jobs that this round may send early, or 0 if it may send none. */
   earlyId?: number;

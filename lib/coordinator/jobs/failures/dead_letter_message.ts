@@ -28,8 +28,7 @@ import type { SharePartition } from "../table/work_group.ts";
 /** What a letter says about the death of its job. */
 export interface Death {
   readonly attempts: number;
-  /** The time of death, or null below feature level 3, where a job can be copied only once. */
-  readonly diedAtMs: number | null;
+  readonly diedAtMs: number;
   readonly errors: readonly FailedAttempt[];
 }
 

@@ -44,9 +44,6 @@ export function changeForOutcome(
     ? roundedDueTime(nowMs, delayMs)
     : outcome === "retry"
     ? roundedDueTime(nowMs, backoffAfter(settings, job.attempts, offset))
-    // At feature level 2, only its due time shows that a released job has a claim to its key.
-    : settings.ordered
-    ? roundedDueTime(nowMs, 0)
     : 0;
   return { kind: outcome, delivery, untilMs };
 }
@@ -67,7 +64,6 @@ export function backoffAfter(
 
 /**
  * Flags an abandoned job as a suspect, and returns the result to apply in place of the reported one.
- * It needs feature level 3.
  *
  * A job is abandoned if the application gave it no outcome. A member of a Kafka share group abandons
  * its batch when it crashes, and a `for await` loop abandons its job when the loop exits early. The

@@ -38,7 +38,7 @@ export function deadlineOf({ maxWaitMs }: WorkRequest, worker: Worker, nowMs: nu
 export class RequestQueues implements Collaborator {
   /** The requests that no round has processed yet. */
   readonly newRequests: PendingRequest[] = [];
-  readonly waitingRequests: PendingRequest[] = [];
+  waitingRequests: PendingRequest[] = [];
 
   constructor(
     private readonly options: {
@@ -47,6 +47,15 @@ export class RequestQueues implements Collaborator {
       readonly schedule: () => void;
     },
   ) {}
+
+  /** Removes the waiting requests that match, and returns them. Both parts keep their order. */
+  takeWaiting(matches: (pending: PendingRequest) => boolean): PendingRequest[] {
+    const taken = this.waitingRequests.filter(matches);
+    if (taken.length > 0) {
+      this.waitingRequests = this.waitingRequests.filter((pending) => !matches(pending));
+    }
+    return taken;
+  }
 
   stop(reason: TrilogError): void {
     for (const queue of [this.newRequests, this.waitingRequests]) {

@@ -59,14 +59,13 @@ export function withoutReported(
   machine: GroupMachine,
   group: string,
   ranges: readonly ExpectedJobs[],
-  level: number,
 ): { readonly kept: readonly ExpectedJobs[]; readonly reported: number } {
   if (machine.records.isEmpty) return { kept: ranges, reported: 0 };
   const { kept, removed } = without(ranges, ({ sharePartition, state, stamp }, offset) => {
     const owner = machine.sharePartition(sharePartition);
     const record = machine.records.get(sharePartition, offset);
     return state === "dead" && owner?.group === group && !record?.lifetime?.isCleanedUp &&
-      isReportedChild(record, level) &&
+      isReportedChild(record) &&
       owner.table.at(offset)?.diedAtMs === stamp;
   });
   return { kept, reported: removed };
@@ -76,14 +75,13 @@ export function withoutReported(
 export function countDead(
   machine: GroupMachine,
   group: string,
-  level: number,
 ): { readonly reported: number; readonly cleanedUp: number } {
   const counts = { reported: 0, cleanedUp: 0 };
   for (const { number, table } of machine.sharePartitionsOf(group)) {
     for (const { from, to } of table.listIn(["dead"])) {
       for (const record of machine.records.within(number, from, to)) {
         if (record.lifetime?.isCleanedUp) counts.cleanedUp += 1;
-        else if (isReportedChild(record, level)) counts.reported += 1;
+        else if (isReportedChild(record)) counts.reported += 1;
       }
     }
   }

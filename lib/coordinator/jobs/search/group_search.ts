@@ -31,8 +31,6 @@ export const JOB_BYTES = 100;
 export interface SearchedContext extends StatusContext {
   readonly details: DetailsBuffer;
   readonly records: RecordTable;
-  /** The feature level of the coordinator partition. */
-  readonly level: number;
 }
 
 export interface GroupSearch {
@@ -113,7 +111,7 @@ export function factsAt(
     deathStamp: job?.state === "dead" ? job.stamp : null,
     isImitation,
     isReported: job?.state === "dead" &&
-      isReportedChild(context.records.get(number, offset), context.level),
+      isReportedChild(context.records.get(number, offset)),
     restarts: context.records.get(number, offset)?.lifetime?.restarts ?? 0,
     obstacle: job?.obstacle ?? null,
   };

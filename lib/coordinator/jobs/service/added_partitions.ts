@@ -24,8 +24,8 @@ export interface TopicFollower {
 const METADATA_TIMEOUT_MS = 1_000;
 
 /**
- * Adds the partitions that the cached metadata shows and a group lacks. It needs feature level 3. A
- * topic that was deleted and created again is added only with `followsSuccessor`.
+ * Adds the partitions that the cached metadata shows and a group lacks. A topic that was deleted and
+ * created again is added only with `followsSuccessor`.
  */
 export async function followTopic(
   { client, machine, registration }: TopicFollower,

@@ -114,39 +114,32 @@ export class QueueMessages implements MessageSource {
     maxBytes: number,
   ): Promise<FetchedRanges> {
     const selection = new RangeSelection(ranges);
-    let brokerSelects = true;
     while (selection.nextOffset !== null && selection.bytes < maxBytes) {
       const offset = selection.nextOffset;
-      brokerSelects &&= await this.fetchSelected(topicPartition, selection, maxBytes);
+      await this.fetchSelected(topicPartition, selection, maxBytes);
       if (selection.readTo <= offset) await this.fetchWhole(topicPartition, selection);
     }
     const { batches, startOffset, readTo } = selection;
     return { records: recordsFrom({ batches }, 0), startOffset, readTo };
   }
 
-  /** Lets the broker advance a selection. Returns false if it runs a release that cannot. */
+  /** Lets the broker advance a selection. */
   private async fetchSelected(
     { topic, partition, raftGroupId }: PartitionRef,
     selection: RangeSelection,
     maxBytes: number,
-  ): Promise<boolean> {
+  ): Promise<void> {
     const ranges = selection.remaining(MAX_FETCHED_RANGES);
     const request = { ranges, maxBytes: maxBytes - selection.bytes };
     const options = { deadlineMs: REQUEST_MS, pin: { raftGroupId } };
-    try {
-      const { batches, readTo, startOffset } = await this.client
-        .partitionRequest(topic, partition, fetchRangesMethod, request, options);
-      // The broker knows nothing of the ranges that did not fit into the request.
-      selection.addSelected(batches, Math.min(readTo, ranges.at(-1)!.to));
-      selection.recordStart(startOffset);
-      return true;
-    } catch (thrown) {
-      if (toTrilogError(thrown).code === "unknown_method") return false;
-      throw thrown;
-    }
+    const { batches, readTo, startOffset } = await this.client
+      .partitionRequest(topic, partition, fetchRangesMethod, request, options);
+    // The broker knows nothing of the ranges that did not fit into the request.
+    selection.addSelected(batches, Math.min(readTo, ranges.at(-1)!.to));
+    selection.recordStart(startOffset);
   }
 
-  /** Advances a selection with a plain fetch, for a large batch or a broker of an earlier release. */
+  /** Advances a selection with a plain fetch, which a large batch needs. */
   private async fetchWhole(topicPartition: PartitionRef, selection: RangeSelection): Promise<void> {
     const offset = selection.nextOffset!;
     try {

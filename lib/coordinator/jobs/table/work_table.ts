@@ -162,7 +162,7 @@ export class WorkTable {
    * Returns the state for a backup, in the form that {@link of} accepts. With arguments, it returns
    * a page of at most `limit` spans from `start` on. It ends at {@link touchedTo}, because a scan
    * finds the later jobs again. With `keepsClaims`, a job in its first attempt keeps the claim to
-   * its key, in a form that needs feature level 3.
+   * its key.
    */
   save(start = 0, limit = Infinity, keepsClaims = false): SavedTable {
     const first = Math.max(start, this.first);
@@ -280,8 +280,8 @@ export class WorkTable {
   }
 
   /**
-   * Returns the progress in the terms of feature level 2, which the CLI commands and metrics of
-   * earlier releases report. In those terms the table ends at {@link touchedTo}, blocked jobs are
+   * Returns the progress in the terms of feature level 2, which the descriptions of groups and
+   * their metrics report. In those terms the table ends at {@link touchedTo}, blocked jobs are
    * waiting, and copied jobs are finished.
    */
   progressAt(nowMs: number): Omit<SharePartitionStatus, "topic" | "partition"> {
@@ -400,7 +400,7 @@ export class WorkTable {
     for (name in totals) if (name !== "superseded") added.push(totals[name]);
     if (this.hasAllDeliveries) added.push(1);
     if (superseded + backlogEnd > 0) added.push(superseded, backlogEnd);
-    // At feature level 2 the added values are all 0, and older builds do not include them.
+    // At feature level 2 the added values are all 0, and its checksum omits them.
     return [this.first, this.next].concat(counts, added.some((value) => value > 0) ? added : []);
   }
 

@@ -34,9 +34,6 @@ export function serveValues(options: JobServiceOptions): void {
     if (!owner || !hasSteps(machine, group.name) || problemOfStepName(upload.value.name) !== null) {
       return { next: null };
     }
-    if (!values.isSupported) {
-      throw new TrilogError("unavailable", "Cannot upload the value: the queue is being upgraded");
-    }
     restartTimeout(group, upload.job);
     return { next: await values.receive(upload).catch(throwAsTransient) };
   });

@@ -1,6 +1,6 @@
 /**
- * This module finds the dead letters that were sent at feature level 2, for jobs that are still dead
- * at level 3. A letter's identity includes the time of death only from level 3 on, so the partition
+ * This module finds the dead letters that were sent at feature level 2, for jobs that are still
+ * dead. A letter's identity includes the time of death only from level 3 on, so the partition
  * would not recognise such a letter if it were sent again. The table does not store the level at
  * which a job died, so the coordinator looks for the earlier identity in the dead-letter topic.
  */
@@ -22,7 +22,7 @@ export interface SecondLevelLettersOptions
   readonly messages: MessageSource;
 }
 
-/** A coordinator creates this object when it first finds its log at level 3 or higher. */
+/** A coordinator creates this object at its start, when its log has left level 2. */
 export class SecondLevelLetters {
   private readonly createdAtMs: number;
   /** The recent identities in each partition of the dead-letter topic, by its Raft group id. */
