@@ -29,10 +29,10 @@ import type { ServedPartition } from "../served_partition.ts";
 
 /** Returns null if the sender may add reruns. */
 export function rerunCopierFor(
-  { producerOwners: { access }, topic, clusterLevel }: ServedPartition,
+  { producerOwners: { access }, topic }: ServedPartition,
   sender: Principal | null,
 ): RerunCopier | null {
-  return access !== null && addsOnlyCopies(access, sender, topic, clusterLevel())
+  return access !== null && addsOnlyCopies(access, sender, topic)
     ? new RerunCopier(topic)
     : null;
 }

@@ -43,9 +43,3 @@ Deno.test("a job that has an outcome is not abandoned when its loop is left", as
   assertEquals(world.table().at(0)?.isSuspect, false);
 });
 
-Deno.test("at feature level 2, a job that ends a loop always returns at once", async () => {
-  const world = new HandlerWorld(1);
-  world.level = SECOND_LEVEL;
-  for (let count = 0; count < 3; count += 1) await world.settle(loopUntilPoison(world), 500);
-  assertEquals([world.table().at(0)?.attempts, world.table().at(0)?.isSuspect], [0, false]);
-});

@@ -52,13 +52,6 @@ Deno.test("a topic that is deleted and created again is delivered from its first
   assertEquals(world.machine.group("g")!.deletedTopics, null);
 });
 
-Deno.test("below level 3 a group does not remember a deleted topic", async () => {
-  const world = await startedAtEnd();
-  world.level = SECOND_LEVEL;
-  world.apply({ kind: "forget", raftGroupIds: ["p/1/0"] });
-  assertEquals(world.machine.group("g")!.deletedTopics, null);
-});
-
 Deno.test("a group whose offsets of a topic were deleted starts at the end again", async () => {
   const world = await startedAtEnd();
   const partitionRef = { topic: "jobs", partition: 0, raftGroupId: "p/1/0", offset: null };

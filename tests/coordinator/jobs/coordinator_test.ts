@@ -127,10 +127,9 @@ interface Delivered {
 }
 
 /**
- * Runs workers that fail, stall and die while leaders change, and checks every delivery. The
- * feature level rises from 2 to 3 at the step `raiseAt`.
+ * Runs workers that fail, stall and die while leaders change, and checks every delivery.
  */
-async function runWithFailures(seed: number, ordered: boolean, raiseAt = 0): Promise<void> {
+async function runWithFailures(seed: number, ordered: boolean): Promise<void> {
   const random = new Prng(seed);
   const leaseMs = 1_000;
   const settings = { leaseMs, ordered, retries: 50, backoffMs: 10, longestBackoffMs: 100 };
@@ -204,7 +203,6 @@ async function runWithFailures(seed: number, ordered: boolean, raiseAt = 0): Pro
   }
   for (let step = 0; step < 400; step += 1) {
     calm = step >= 100;
-    world.level = step < raiseAt ? SECOND_LEVEL : THIRD_LEVEL;
     while (workers.size < 4) hire();
     await world.run(100);
     if (!calm && random.chance(0.05)) world.newLeader();
@@ -229,8 +227,3 @@ Deno.test("jobs of a key are done in order, whoever dies", async () => {
   for (let seed = 1; seed <= 6; seed += 1) await runWithFailures(seed, true);
 });
 
-Deno.test("the same holds at feature level 2, and while the level rises", async () => {
-  for (const raiseAt of [10, 25, 40, Infinity]) {
-    for (const ordered of [false, true]) await runWithFailures(7, ordered, raiseAt);
-  }
-});

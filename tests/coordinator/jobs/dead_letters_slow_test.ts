@@ -5,7 +5,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { textOf } from "../../../lib/base/encoding/bytes.ts";
-import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
+import { HIGHEST_LEVEL, SERVED_LEVEL } from "../../../lib/base/levels.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { deleteBefore } from "../../../lib/broker/retention/retention.ts";
@@ -153,7 +153,7 @@ Deno.test("dead letters: refused letters delay neither later letters nor a delet
   await cluster.until("the large letters are sent", () => lettersIn(world) === 7, 10_000);
 });
 
-for (let level = 2; level < HIGHEST_LEVEL; level += 1) {
+for (let level = SERVED_LEVEL; level < HIGHEST_LEVEL; level += 1) {
   Deno.test(`dead letters: a kill after the rise from level ${level} repeats no letter`, async () => {
     const world = await start(level);
     const { client, cluster } = world;

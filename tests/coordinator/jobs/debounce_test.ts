@@ -303,38 +303,15 @@ Deno.test("overlapping calls that switch debouncing off and on leave the existin
     await worker.stop();
     assertEquals(ran, [0, 2]);
   };
-  for (const level of [SIXTH_LEVEL, HIGHEST_LEVEL]) await onOneServer(test, level);
+  await onOneServer(test);
 });
 
 Deno.test("the entry that switches debouncing on adds the admitted jobs to the backlog", async () => {
   const world = filled(3);
-  world.level = HIGHEST_LEVEL;
   await ask(world, "a", TAKE);
   const settings = { ...world.machine.group("g")!.settings, debounce, ordered: true };
   world.apply({ kind: "set_group", group: "g", settings });
   assertEquals(world.table().backlogEnd, 3);
-});
-
-Deno.test("a group from feature level 4 is debounced after the upgrade, apart from its backlog", async () => {
-  const world = await World.start(1, { managers: 1, brokers: 1 }, FOURTH_LEVEL);
-  const { client, cluster, cluster: { deployment } } = world;
-  const queue = client.queue("q", { ordered: true });
-  const configure = () => world.settle(client.jobs("q").configure({ debounce }));
-  await world.settle(queue.addMany(edits(2)));
-  await failure(configure(), "unsupported_version");
-  for (const machine of deployment.machines) {
-    machine.stop("kill");
-    machine.maxLevel = HIGHEST_LEVEL;
-    machine.start();
-  }
-  await cluster.run(5_000);
-  await world.ask(levelMethod, { raise: true, deadlineMs: 10_000 });
-  await cluster.run(5_000);
-  await configure();
-  const last = (await world.settle(queue.addMany(edits(5).slice(2)))).at(-1);
-  const { ran, worker } = record(client, queue);
-  await world.settle(last.result().then(() => worker.stop()));
-  assertEquals(ran, [0, 1, 4]);
 });
 
 Deno.test("a new group does not thin the messages that its topic has already", () =>

@@ -23,7 +23,6 @@ class EarlyWorld extends WorkWorld {
 
   constructor(settings: Partial<WorkSettings> = {}) {
     super({ earlyDelivery: true, ...settings });
-    this.level = EARLY_DELIVERY_LEVEL;
     this.entryMs = ENTRY_MS;
     this.createGroup();
   }

@@ -115,13 +115,6 @@ Deno.test("failures: deleting or resetting a group, or its topic, deletes its er
   }
 });
 
-Deno.test("failures: at feature level 2 an outcome counts and its error is not stored", async () => {
-  const world = filled(1);
-  world.level = SECOND_LEVEL;
-  await ask(world, "a", { results: [failed((await ask(world, "a", TAKE))[0], "no", "reject")] });
-  assertEquals([world.table().count("dead"), world.machine.failures.store()], [1, null]);
-});
-
 Deno.test("failures: errors fill at most half an entry, and none is lost", async () => {
   const world = filled(1_200);
   const jobs = await takeAll(world, 1_200);
@@ -229,9 +222,7 @@ Deno.test("failures: a dead-lettered job stays listed for its time, also after a
 });
 
 Deno.test("failures: a job that is retried while its letter is sent runs again", async () => {
-  for (const level of [SECOND_LEVEL, undefined]) {
     const world = filled(1, { deadLetters: "dead" });
-    world.level = level ?? world.level;
     world.refuses = () => {
       void world.leader.resolveDead("g", "revive");
       return false;
@@ -241,7 +232,6 @@ Deno.test("failures: a job that is retried while its letter is sent runs again",
     await ask(world, "a", { results: [resultOf((await ask(world, "a", TAKE))[0], "reject")] });
     await world.run(500);
     assertEquals([world.deadLetterOffsets, (await ask(world, "b", TAKE)).length], [[0], 1]);
-  }
 });
 
 Deno.test("failures: only the latest 100,000 dead-lettered jobs stay listed", async () => {

@@ -16,7 +16,6 @@ export class FairWorld extends WorkWorld {
     more: Partial<WorkSettings> = {},
   ) {
     super({ perKey: { concurrency: null, rate: null, ...perKey }, ...more }, partitions);
-    this.level = HIGHEST_LEVEL;
     this.pageRecords = 500;
     // A round would take the error for a failed entry.
     this.afterRound = (coordinator) => {

@@ -170,19 +170,6 @@ Deno.test("a retention that an earlier release has stored is neither reported no
   ]]);
 });
 
-Deno.test("servers of feature level 4 refuse the settings, but accept their removal", async () => {
-  const world = await World.start(1, {}, FOURTH_LEVEL);
-  for (const options of [{ perKey: PER_KEY }, { debounce: { quietMs: 1 } }, { history: true }]) {
-    const queue = world.client.queue("mail", options);
-    for (const call of [() => queue.add("a"), () => queue.process(() => {}).ready]) {
-      assertStringIncludes(await refusal(world, call()), "needs feature level 5");
-    }
-  }
-  await startWorker(world, { perKey: null, debounce: null, history: false, keepResultsMs: 5_000 });
-  const { settings } = await world.settle(world.client.jobs("mail").describe());
-  assertEquals([settings.keepResultsMs, await topicsOf(world)], [5_000, [["mail", 0, 0]]]);
-});
-
 Deno.test("a backup restores the settings, or says that it omits them", async () => {
   const world = await World.start(1);
   await startWorker(world, { perKey: PER_KEY, history: { inputs: false, keepMs: DAY_MS } });

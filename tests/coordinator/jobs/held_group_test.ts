@@ -4,10 +4,11 @@ import { assertEquals } from "@std/assert";
 import { EARLY_DELIVERY_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { namesOf } from "./model/drivers/driver.ts";
 import { JobCluster } from "./model/job_cluster.ts";
+import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 
 Deno.test("a cancellation that waits for a hold reports its job and frees the id", async () => {
   const names = namesOf({ isQueue: false });
-  const cluster = await JobCluster.start(1, EARLY_DELIVERY_LEVEL, names);
+  const cluster = await JobCluster.start(1, HIGHEST_LEVEL, names);
   const { client, virtual } = cluster;
   const add = () => client.enqueue(names.topic, "x", { id: "a" });
   const run = async () => {

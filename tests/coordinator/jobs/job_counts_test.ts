@@ -1,4 +1,4 @@
-/** These tests check the counts of jobs in a cluster on virtual time, across crashes and upgrades. */
+/** These tests check the counts of jobs in a cluster on virtual time, across crashes. */
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
@@ -11,8 +11,8 @@ import { jobCountsMethod } from "../../../lib/protocol/mod.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
 /** Sends ten jobs to two partitions, of which a worker completes one and then leaves. */
-async function withBacklog(maxLevel?: number): Promise<VirtualCluster> {
-  const cluster = await VirtualCluster.start(1, {}, maxLevel);
+async function withBacklog(): Promise<VirtualCluster> {
+  const cluster = await VirtualCluster.start(1);
   const { client } = cluster.program;
   await cluster.settle(cluster.createTopic("jobs", 2));
   const producer = client.producer();
@@ -39,7 +39,6 @@ async function readyJobs(cluster: VirtualCluster): Promise<number[]> {
 function restartAll(cluster: VirtualCluster): void {
   for (const machine of cluster.deployment.machines) {
     machine.stop("kill");
-    machine.maxLevel = HIGHEST_LEVEL;
     machine.start();
   }
 }
@@ -55,14 +54,3 @@ Deno.test("the counts of a group without workers survive a crash of all servers"
   assertEquals(released, [[1, 0, 4], [0, 0, 5]]);
 });
 
-Deno.test("counts are refused at feature level 2, and need no worker once the level has risen", async () => {
-  const cluster = await withBacklog(SECOND_LEVEL);
-  const refusal = await assertRejects(() => readyJobs(cluster), TrilogError, "count jobs");
-  assertEquals(refusal.code, "unsupported_version");
-  restartAll(cluster);
-  await cluster.run(5_000);
-  const raise = { raise: true, deadlineMs: 10_000 };
-  await cluster.settle(cluster.program.client.managers.request(levelMethod, raise, 10_000));
-  await cluster.run(5_000);
-  assertEquals(await readyJobs(cluster), [9, 4, 5]);
-});

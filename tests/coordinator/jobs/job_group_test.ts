@@ -168,25 +168,6 @@ Deno.test("client.jobs: a backup keeps errors, limits and the pause, or warns th
   await restored.settle(copy.resume());
   const { concurrency, rate, timeoutMs } = (await restored.settle(copy.describe())).settings;
   assertEquals([concurrency, rate, timeoutMs], [4, { limit: 5, periodMs: 9 }, 70]);
-  const older = world.startBackup({ maxLevel: SECOND_LEVEL });
-  await world.settle(older.done);
-  for (const text of ["setting concurrency", "errors of group"]) {
-    assertStringIncludes(older.warnings.join(), text);
-  }
-  assertEquals(Deno.readFileSync(older.file)[8], SECOND_LEVEL);
-});
-
-Deno.test("client.jobs: a cluster at feature level 2 refuses the calls, and still describes groups", async () => {
-  const world = await World.start(1, {}, SECOND_LEVEL);
-  await world.createTopic("mail");
-  await work(world);
-  const jobs = world.client.jobs("senders");
-  for (
-    const call of [() => jobs.list(), () => jobs.pause(), () => jobs.configure({ retries: 1 })]
-  ) {
-    assertEquals(await refusal(world, call()), "unsupported_version");
-  }
-  assertEquals(await world.settle(jobCountsOf(world.client, "senders")), null);
 });
 
 Deno.test("group describe counts the delayed jobs that no worker has read", async () => {

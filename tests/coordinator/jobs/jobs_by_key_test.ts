@@ -128,18 +128,6 @@ Deno.test("a search counts the jobs whose keys it cannot read", async () => {
   assertEquals([offsets, page.unreadable, page.unscanned, page.next], [[4], 3, 7, null]);
 });
 
-Deno.test("servers of feature level 4 refuse a filter by key, and change nothing", async () => {
-  const world = await World.start(1, {}, FOURTH_LEVEL);
-  const mail = world.client.queue("mail");
-  await world.settle(mail.add("a", { key: "a" }));
-  const filter = { key: "b", state: "ready" } as const;
-  for (const call of [() => mail.list(filter), () => mail.cancel(filter)]) {
-    const { message } = await assertRejects(() => world.settle<unknown>(call()), TrilogError);
-    assertStringIncludes(message, "Cannot select jobs by key: that needs feature level 5");
-  }
-  assertEquals((await world.settle(mail.list())).jobs.map(({ key }) => textOf(key!)), ["a"]);
-});
-
 Deno.test("the HTTP API lists keys, and lists and cancels by key", () =>
   RestWorld.run({}, async (world) => {
     await world.ok("PUT /groups/senders", { topics: ["mail"] });

@@ -1,7 +1,7 @@
 /**
  * These tests check that a delivered job of an ordered group keeps its key until it is finished or
- * dead. They generate short histories, and repeat each one with a restart, a restore or a rise of
- * the feature level after each of its steps.
+ * dead. They generate short histories, and repeat each one with a restart or a restore after
+ * each of its steps.
  */
 
 import { assert, assertEquals } from "@std/assert";
@@ -11,6 +11,9 @@ import { applyAction } from "../../../lib/coordinator/jobs/job_actions.ts";
 import type { Outcome, WorkJob } from "../../../lib/protocol/jobs/work.ts";
 import { sweepSize } from "../../runner/sweeps.ts";
 import { ask, offsetsOf, resultOf, TestWorker, WorkWorld } from "./work_world.ts";
+import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
+import { type ChangeKind, JobChanges } from "../../../lib/coordinator/jobs/table/changes.ts";
+import { EMPTY_WORK } from "../../../lib/coordinator/jobs/results/result_tracker.ts";
 
 const HOUR_MS = 3_600_000;
 const STEPS = 14;
@@ -24,10 +27,8 @@ class KeyWorld extends WorkWorld {
   private readonly finished = new Set<number>();
   private workers = 0;
 
-  constructor(level: number, ordered = true) {
+  constructor(ordered = true) {
     super({ ordered, leaseMs: HOUR_MS, retries: 100 });
-    this.level = level;
-    this.newLeader();
     this.createGroup();
   }
 
@@ -86,7 +87,7 @@ class KeyWorld extends WorkWorld {
   /** Replaces the group's state with that of a backup. Running jobs are then delivered again. */
   restore(): void {
     const settings = this.machine.group("g")!.settings;
-    const saved = this.table().save(0, Infinity, this.level >= THIRD_LEVEL);
+    const saved = this.table().save(0, Infinity, true);
     this.newLeader();
     this.apply({ kind: "delete_group", group: "g" });
     this.apply({ kind: "set_group", group: "g", settings });
@@ -97,7 +98,6 @@ class KeyWorld extends WorkWorld {
 
   /** Checks that every job can still be finished, so that no key stays locked without a reason. */
   async drain(): Promise<void> {
-    this.level = Math.max(this.level, THIRD_LEVEL);
     for (let round = 0; this.finished.size < this.keys.length; round += 1) {
       assert(round < 3 * this.keys.length + 3, "a job is never delivered");
       while (this.running.length > 0) await this.report("done");
@@ -110,11 +110,6 @@ class KeyWorld extends WorkWorld {
 const INTERRUPTIONS: Readonly<Record<string, (world: KeyWorld) => unknown>> = {
   restart: (world) => world.restart(),
   restore: (world) => world.restore(),
-  async rise(world) {
-    world.level = FOURTH_LEVEL;
-    await world.counts();
-    world.restart();
-  },
 };
 
 function step(world: KeyWorld, random: Prng): unknown {
@@ -122,7 +117,7 @@ function step(world: KeyWorld, random: Prng): unknown {
   const offset = random.below(4);
   return random.pick([
     () => world.send(key),
-    () => world.level >= THIRD_LEVEL && world.send(key, HOUR_MS),
+    () => world.send(key, HOUR_MS),
     () => world.report("done"),
     () => world.report("reject"),
     () => world.report("reject"),
@@ -134,14 +129,14 @@ function step(world: KeyWorld, random: Prng): unknown {
     () => world.take(),
     () => world.revive(),
     () => world.revive(),
-    () => world.level >= THIRD_LEVEL && world.retryNow(offset),
+    () => world.retryNow(offset),
   ])();
 }
 
-async function runHistory(seed: number, level: number, interruption: string, after: number) {
+async function runHistory(seed: number, interruption: string, after: number) {
   const random = new Prng(seed);
-  const world = new KeyWorld(level);
-  if (level >= THIRD_LEVEL && seed % 2 === 0) world.send("a", HOUR_MS);
+  const world = new KeyWorld();
+  if (seed % 2 === 0) world.send("a", HOUR_MS);
   for (const key of "aab") world.send(key);
   await world.take();
   for (let count = 0; count < STEPS; count += 1) {
@@ -153,17 +148,11 @@ async function runHistory(seed: number, level: number, interruption: string, aft
   await world.drain();
 }
 
-const CASES = [
-  ...[SECOND_LEVEL, THIRD_LEVEL, FOURTH_LEVEL].map((level) => [level, "restart"] as const),
-  ...[THIRD_LEVEL, FOURTH_LEVEL].map((level) => [level, "restore"] as const),
-  ...[SECOND_LEVEL, THIRD_LEVEL].map((level) => [level, "rise"] as const),
-];
-
-for (const [level, interruption] of CASES) {
-  Deno.test(`no job loses its key in a ${interruption} after any step, from level ${level}`, async () => {
+for (const interruption of Object.keys(INTERRUPTIONS)) {
+  Deno.test(`no job loses its key in a ${interruption} after any step`, async () => {
     for (let seed = 1; seed <= sweepSize({ sample: 5, full: 100 }); seed += 1) {
       for (let after = 0; after < STEPS; after += 1) {
-        await runHistory(seed, level, interruption, after).catch((cause) => {
+        await runHistory(seed, interruption, after).catch((cause) => {
           throw new Error(`Seed ${seed} fails after step ${after}`, { cause });
         });
       }
@@ -172,8 +161,8 @@ for (const [level, interruption] of CASES) {
 }
 
 /** Returns a world in which job 0 was revived while job 1 runs with the same key. */
-async function withRevivedJob(level: number): Promise<KeyWorld> {
-  const world = new KeyWorld(level);
+async function withRevivedJob(): Promise<KeyWorld> {
+  const world = new KeyWorld();
   for (const key of "aa") world.send(key);
   await world.take();
   await world.report("reject");
@@ -183,13 +172,13 @@ async function withRevivedJob(level: number): Promise<KeyWorld> {
 }
 
 Deno.test("a job in its first attempt keeps its key from a revived job in a backup", async () => {
-  const world = await withRevivedJob(FOURTH_LEVEL);
+  const world = await withRevivedJob();
   world.restore();
   assertEquals(await world.take(), [1]);
 });
 
 Deno.test("a revived job has no claim to its key, even directly after its entry", async () => {
-  const world = new KeyWorld(THIRD_LEVEL);
+  const world = new KeyWorld();
   for (const key of "aa") world.send(key);
   await world.take();
   await world.report("reject");
@@ -200,40 +189,80 @@ Deno.test("a revived job has no claim to its key, even directly after its entry"
   assertEquals(await world.take(), []);
 });
 
-Deno.test("the release of a job at level 2 is stored at level 4, and is inferred only once", async () => {
-  for (const delayMs of [null, 5_000]) {
-    const world = await withRevivedJob(SECOND_LEVEL);
-    await world.report("release", delayMs);
-    world.send("b", HOUR_MS);
-    world.level = THIRD_LEVEL;
-    await world.counts();
-    world.level = FOURTH_LEVEL;
-    await world.run(6_000);
-    assert(world.table().recordsAllDeliveries);
-    assertEquals([1, 2].map((offset) => world.table().at(offset)!.wasDelivered), [true, false]);
-    world.restart();
-    assert(world.table().recordsAllDeliveries);
-    assertEquals(await world.take(), [1]);
-  }
-});
+/**
+ * Returns a world with the table that feature level 2 leaves behind if job 1 is released while job 0
+ * has the same key. Job 0 has been revived, or was delayed by its producer. Job 2 has another key.
+ */
+async function withSecondLevelRelease(rival: "revived" | "delayed", delayMs: number) {
+  const world = new KeyWorld();
+  world.leader.stop();
+  world.level = SECOND_LEVEL;
+  world.apply({ kind: "delete_group", group: "g" });
+  world.createGroup();
+  const { number } = world.machine.sharePartitionsOf("g")[0];
+  const change = (kind: ChangeKind, offset: number, untilMs = 0) => {
+    const changes = new JobChanges();
+    const delivery = world.table().at(offset)?.deliveryId ?? 0;
+    changes.add(number, kind, offset, offset + 1, { delivery, untilMs });
+    world.apply({ ...EMPTY_WORK, sharePartitions: changes.encode() });
+  };
+  await world.run(2_000);
+  const nowMs = Math.round(world.clock.monotonicMs());
+  world.send("a", rival === "delayed" ? 1_000 : 0);
+  world.send("a");
+  world.send("b", HOUR_MS);
+  if (rival === "delayed") change("defer", 0, nowMs + 1_000);
+  else for (const kind of ["lease", "reject", "revive"] as const) change(kind, 0);
+  change("lease", 1);
+  change("defer", 2, nowMs + HOUR_MS);
+  change("release", 1, nowMs + delayMs);
+  assertEquals(world.table().at(1)!.wasDelivered, false);
+  await world.run(2_000);
+  world.level = HIGHEST_LEVEL;
+  return world;
+}
 
-Deno.test("a coordinator without requests follows the cluster to level 4, and then writes nothing", async () => {
-  for (const level of [SECOND_LEVEL, THIRD_LEVEL]) {
-    const world = new KeyWorld(level);
-    await world.run(5_000);
-    world.clusterLevel = FOURTH_LEVEL;
-    await world.run(5_000);
-    assertEquals(world.level, FOURTH_LEVEL);
-    assert(world.table().recordsAllDeliveries);
-    const { index } = world;
-    await world.run(5_000);
-    assertEquals(world.index, index);
-  }
+for (
+  const [rival, delayMs, sawRaise] of [
+    ["revived", 0, false],
+    ["revived", 5_000, false],
+    ["delayed", 0, true],
+    ["delayed", 5_000, false],
+  ] as const
+) {
+  const name = `a job that level 2 released for ${delayMs} ms keeps its key from a ${rival} job`;
+  Deno.test(`${name}, whenever the first leader after the raise fails`, async () => {
+    for (let failsAfterMs = 0; failsAfterMs <= 400; failsAfterMs += 20) {
+      const world = await withSecondLevelRelease(rival, delayMs);
+      world.wasRaisedFromSecondLevel = sawRaise;
+      world.newLeader();
+      await world.run(failsAfterMs);
+      world.restart();
+      await world.run(6_000);
+      assert(world.table().recordsAllDeliveries);
+      const flags = [0, 1, 2].map((offset) => world.table().at(offset)!.wasDelivered);
+      assertEquals(flags, [false, true, false]);
+      world.wasRaisedFromSecondLevel = false;
+      world.restart();
+      assertEquals(await world.take(), [1]);
+    }
+  });
+}
+
+Deno.test("the scanned jobs of a restored table are not taken for released ones", async () => {
+  const world = new KeyWorld();
+  for (const key of "ab") world.send(key);
+  world.send("c", HOUR_MS);
+  await world.run(2_000);
+  world.restore();
+  await world.run(2_000);
+  assert(world.table().recordsAllDeliveries);
+  assertEquals([0, 1].map((offset) => world.table().at(offset)!.wasDelivered), [false, false]);
 });
 
 Deno.test("jobs of one key that ran together before their group became ordered retry in turn", async () => {
   for (const restarts of [false, true]) {
-    const world = new KeyWorld(FOURTH_LEVEL, false);
+    const world = new KeyWorld(false);
     for (const key of "aaa") world.send(key);
     const worker = new TestWorker(world, "w");
     const [first, second] = await worker.take(2);

@@ -70,15 +70,6 @@ Deno.test("a list is incomplete if a change of the setting discards the lines me
   assertEquals([keys.map(({ name }) => name), isComplete], [["b"], false]);
 });
 
-Deno.test("a cluster below feature level 5 refuses to list keys", async () => {
-  const cluster = await VirtualCluster.start(1, {}, FOURTH_LEVEL);
-  const jobs = cluster.program.client.jobs("g");
-  await cluster.settle(cluster.createTopic("jobs", 1));
-  await cluster.settle(jobs.configure({ topics: ["jobs"] }));
-  const refusal = await assertRejects(() => cluster.settle(jobs.keys()), TrilogError, "the keys");
-  assertEquals(refusal.code, "unsupported_version");
-});
-
 Deno.test("a group without perKey counts a bounded number of jobs, and says so", async () => {
   const world = new WorkWorld();
   world.pageRecords = Infinity;

@@ -100,20 +100,9 @@ Deno.test("a group forgets a former lease length once no running job has it", as
   assertEquals(statesOf(world, jobs), ["waiting"]);
 });
 
-Deno.test("below level 3 a group stores no former lease length", async () => {
-  const world = filled(1, { leaseMs: LONG_MS });
-  world.level = SECOND_LEVEL;
-  const jobs = await ask(world, "a", TAKE);
-  await setLease(world, SHORT_MS);
-  await world.run(2 * SHORT_MS);
-  assertEquals([statesOf(world, jobs), world.machine.group("g")!.formerLeaseMs], [["leased"], 0]);
-  assertEquals(world.apply({ kind: "lower_longest_lease", group: "g", leaseMs: 0 }), false);
-});
-
 /** Returns an ordered group with two jobs of one key. */
-function twoOfOneKey(level: number = THIRD_LEVEL): WorkWorld {
+function twoOfOneKey(): WorkWorld {
   const world = new WorkWorld({ ordered: true, leaseMs: 10_000, backoffMs: 0 });
-  world.level = level;
   for (const _ of [1, 2]) world.produce(0, "k");
   return world;
 }
@@ -151,8 +140,7 @@ Deno.test("a late done finishes a job of an ordered group that no worker runs", 
 });
 
 Deno.test("after failover a running job keeps its key against an earlier job that was revived", async () => {
-  for (const level of [SECOND_LEVEL, THIRD_LEVEL]) {
-    const world = twoOfOneKey(level);
+    const world = twoOfOneKey();
     const [dead] = await ask(world, "a", TAKE);
     const [running] = await ask(world, "a", {
       ...TAKE,
@@ -164,12 +152,10 @@ Deno.test("after failover a running job keeps its key against an earlier job tha
     assertEquals(await ask(world, "b", TAKE), []);
     await ask(world, "a", { results: [resultOf(running, "done")] });
     assertEquals(offsetsOf(await ask(world, "b", { ...TAKE, sequence: 2 })), [0]);
-  }
 });
 
 Deno.test("after failover a running job keeps its key although its message was removed", async () => {
-  for (const level of [SECOND_LEVEL, THIRD_LEVEL]) {
-    const world = twoOfOneKey(level);
+    const world = twoOfOneKey();
     const [running] = await ask(world, "a", TAKE);
     world.startOffset = 1;
     world.newLeader();
@@ -180,7 +166,6 @@ Deno.test("after failover a running job keeps its key although its message was r
       results: [resultOf(running, "done")],
     });
     assertEquals(offsetsOf(next), [1]);
-  }
 });
 
 Deno.test("a worker that leaves in the round in which its request is served gets no job", async () => {

@@ -11,7 +11,6 @@ const LEASE_MS = 20_000;
 /** Returns a world whose leader has changed after it delivered `count` jobs to the worker `a`. */
 async function afterFailover(count = 2, settings = {}) {
   const world = filled(count, { leaseMs: LEASE_MS, ...settings });
-  world.level = LOST_DELIVERIES_LEVEL;
   world.pageRecords = count;
   const jobs = await ask(world, "a", TAKE);
   assertEquals(jobs.length, count);
@@ -33,7 +32,6 @@ for (const settings of [{}, { ordered: true }, { concurrency: 20 }]) {
 
 Deno.test("a retry gets the jobs of an entry that only seemed to fail", async () => {
   const world = filled(2);
-  world.level = LOST_DELIVERIES_LEVEL;
   world.createGroup();
   await world.counts();
   world.fault = () => "unanswered";

@@ -85,16 +85,3 @@ Deno.test("of too many keys, those with jobs keep their counters", () =>
     { managers: 1 },
   ));
 
-Deno.test("below level 6 a transfer writes no entry that earlier releases do not know", () =>
-  scenario(
-    async (context) => {
-      const { worker } = await startQueue(context, { rate }, jobsOf("acme", 1));
-      const { replica } = partitionOn(context.coordinatorOf("q"));
-      const { index } = replica.status().last;
-      transfer(context);
-      assertEquals(replica.status().last.index, index);
-      await worker.stop();
-    },
-    FIFTH_LEVEL,
-    { managers: 1 },
-  ));

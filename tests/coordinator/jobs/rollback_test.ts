@@ -83,8 +83,8 @@ Deno.test("a reset keeps data and a pause, and only a worker makes it", async ()
   assertEquals((await settingsOf(world)).concurrency, 0);
 });
 
-Deno.test("a worker names the settings that it omits, and resets them at an earlier level too", async () => {
-  const world = await World.start(1, ONE_SERVER, THIRD_LEVEL);
+Deno.test("a worker names the settings that it omits, and resets them on request", async () => {
+  const world = await World.start(1, ONE_SERVER);
   await deploy(world, { retries: 1, timeoutMs: 5_000, ordered: true });
   assertEquals(await deploy(world, { retries: 2 }), [
     "The worker of queue mail runs with settings from the cluster that its program omits: " +

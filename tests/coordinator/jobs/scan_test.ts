@@ -52,20 +52,16 @@ Deno.test("the totals tell completed, failed, cancelled and dead-lettered jobs a
   assertEquals(nonZero(await world.counts()), { ...expected, ...totals });
 });
 
-Deno.test("scanned jobs do not change what released commands report", async () => {
-  const progress = [];
-  for (const level of [SECOND_LEVEL, THIRD_LEVEL]) {
-    const world = filled(20, { backoffMs: 60_000 });
-    world.level = level;
-    const worker = new TestWorker(world, "a");
-    const [done, failed] = await worker.take(3);
-    await worker.report([done], "done");
-    await worker.report([failed], "retry");
-    await world.run(1_000);
-    assertEquals(world.table().next, level === SECOND_LEVEL ? 3 : 20);
-    progress.push(world.table().progressAt(world.nowMs));
-  }
-  assertEquals(progress[1], progress[0]);
+Deno.test("the progress of a group omits the jobs that were only scanned", async () => {
+  const world = filled(20, { backoffMs: 60_000 });
+  const worker = new TestWorker(world, "a");
+  const [done, failed] = await worker.take(3);
+  await worker.report([done], "done");
+  await worker.report([failed], "retry");
+  await world.run(1_000);
+  assertEquals(world.table().next, 20);
+  const { first, next, waiting, delayed, taken, finished } = world.table().progressAt(world.nowMs);
+  assertEquals([first, next, waiting, delayed, taken, finished], [1, 3, 0, 1, 1, 1]);
 });
 
 Deno.test("a waiting worker gets a new message with one entry and one read", async () => {

@@ -100,10 +100,3 @@ Deno.test("a worker that only prefetches gets no suspect, and is told at once to
   assertEquals([offsetsOf(next.jobs), next.mayPrefetch], [[0], true]);
 });
 
-Deno.test("at feature level 2 every delivery counts, and no job is a suspect", async () => {
-  const world = filled(2, { leaseMs: LEASE_MS });
-  world.level = SECOND_LEVEL;
-  await crashWith(world, 2, 0);
-  assertEquals(attemptsOf(world, [0, 1]), [1, 1]);
-  assertEquals(offsetsOf(await new TestWorker(world, "a").take(9)), [0, 1]);
-});

@@ -13,9 +13,8 @@ const TIMEOUT_MS = 1_000;
 const TIMED_OUT_MS = TIMEOUT_MS + 2_200;
 const LIBRARY = { acceptsEarly: true };
 
-function worldOf(jobs: number, more = {}, level: number = HIGHEST_LEVEL): WorkWorld {
+function worldOf(jobs: number, more = {}): WorkWorld {
   const world = filled(jobs, { retries: 0, leaseMs: LEASE_MS, ...more });
-  world.level = level;
   world.createGroup();
   return world;
 }
@@ -42,24 +41,15 @@ const WAYS_TO_LOSE_A_RESPONSE = {
 
 for (const [name, loseResponse] of Object.entries(WAYS_TO_LOSE_A_RESPONSE)) {
   Deno.test(`after ${name}, an unclaimed job loses an attempt only if it was a suspect`, async () => {
-    for (const level of [THIRD_LEVEL, FOURTH_LEVEL, HIGHEST_LEVEL]) {
-      const world = worldOf(1, {}, level);
+      const world = worldOf(1);
       await loseResponse(world, "a");
       await world.run(LEASE_MS + 500);
       assertEquals([statesOf(world, 1), (await world.counts()).failedAttempts], [["suspect 0"], 0]);
       await loseResponse(world, "b");
       await world.run(LEASE_MS + 500);
       assertEquals(statesOf(world, 1), ["dead"]);
-    }
   });
 }
-
-Deno.test("at feature level 2 an unclaimed job loses an attempt, because it cannot be a suspect", async () => {
-  const world = worldOf(1, {}, SECOND_LEVEL);
-  await WAYS_TO_LOSE_A_RESPONSE["a failover"](world, "a");
-  await world.run(LEASE_MS + 500);
-  assertEquals(statesOf(world, 1), ["dead"]);
-});
 
 Deno.test("a worker's report that it never received a suspect releases it, however often", async () => {
   const world = worldOf(1);
@@ -78,14 +68,12 @@ Deno.test("a timeout costs an attempt only if the job had nothing to wait for", 
     { request: { immediate: 0 }, states: ["suspect 0", "suspect 0", "suspect 0"] },
     { request: LIBRARY, states: ["suspect 0", "suspect 0", "suspect 0"] },
   ];
-  for (const level of [THIRD_LEVEL, HIGHEST_LEVEL]) {
     for (const { request, states } of cases) {
-      const world = worldOf(3, { timeoutMs: TIMEOUT_MS }, level);
+      const world = worldOf(3, { timeoutMs: TIMEOUT_MS });
       await new TestWorker(world, "blocked").take(3, request);
       await world.run(TIMED_OUT_MS);
       assertEquals(statesOf(world, 3), states);
     }
-  }
 });
 
 Deno.test("a job that blocks its workers dies after one more run, and the jobs behind it run first", async () => {

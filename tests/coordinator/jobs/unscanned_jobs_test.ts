@@ -131,17 +131,3 @@ Deno.test("a change fails at an unavailable partition, after all jobs that it ca
     assertEquals(await jobs.cancel({ state: "ready" }), 1);
   }));
 
-Deno.test("below level 5, lists and changes still reach the scanned jobs", () =>
-  scenario(
-    async ({ client, wait }) => {
-      const queue = client.queue("mail");
-      await addSpans(queue, wait, () => "a");
-      const { ready } = await queue.counts();
-      const warnings: string[] = [];
-      const { jobs } = await queue.list({ onWarning: (text) => warnings.push(text) });
-      assertEquals([jobs.length, warnings.length], [ready, 1]);
-      await failure(queue.cancel({ state: "ready" }), "outcome_unknown", `At least ${ready} jobs`);
-    },
-    FOURTH_LEVEL,
-    SMALL_TABLE,
-  ));

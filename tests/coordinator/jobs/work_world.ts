@@ -30,6 +30,7 @@ import { Scheduler } from "../../../lib/verify/sim/scheduler.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
 import { ClusterTime } from "../../../lib/consensus/multiraft/time/cluster_time.ts";
 import { ValueHolds } from "../../../lib/coordinator/workflows/values/value_holds.ts";
+import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 
 /** A worker's first request, for all available jobs. */
 export const TAKE = { sequence: 1, maxJobs: 1_000, maxWaitMs: 1_000 };
@@ -48,9 +49,10 @@ export class WorkWorld extends VirtualTime {
   /** The number of entries so far. */
   index = 0;
   term = 1;
-  private levelOfLog: number = THIRD_LEVEL;
-  /** If this is higher than {@link level}, the next entry of the leader raises that. */
-  clusterLevel = 0;
+  /** The feature level of the entries. */
+  level: number = HIGHEST_LEVEL;
+  /** Whether the next leader has seen the log leave feature level 2. */
+  wasRaisedFromSecondLevel = false;
   /** The number in the ids of the topic's partitions. A recreated topic has a different one. */
   topicNumber = 1;
   leader: WorkGroupCoordinator;
@@ -118,8 +120,7 @@ export class WorkWorld extends VirtualTime {
       logTimeMs,
       backdatedCommands: () => [],
       time: new ClusterTime({ wallMs: logTimeMs, monotonicMs: logTimeMs }),
-      level: () => this.level,
-      clusterLevel: () => Math.max(this.level, this.clusterLevel),
+      wasRaisedFromSecondLevel: this.wasRaisedFromSecondLevel,
       scanBudget: new ScanBudget(clock),
       valueHolds: new ValueHolds(),
       propose: async (command) => {
@@ -128,7 +129,6 @@ export class WorkWorld extends VirtualTime {
         const failed = new TrilogError("outcome_unknown", "Cannot say what became of it");
         if (isOver() || fault === "lost") throw failed;
         const index = this.index += 1;
-        this.level = Math.max(this.level, this.clusterLevel);
         const response = machine.apply(command, {
           index,
           term,
@@ -244,20 +244,6 @@ export class WorkWorld extends VirtualTime {
   /** Sends a worker's request to the current leader. */
   call(worker: string, more: Partial<WorkRequest> = {}) {
     return this.leader.work(this.request(worker, more), "host");
-  }
-
-  /** The feature level of the entries. */
-  get level(): number {
-    return this.levelOfLog;
-  }
-
-  /** The level of a real leader never falls, so a lower one is given to a new coordinator. */
-  set level(level: number) {
-    const isLower = level < this.levelOfLog;
-    this.levelOfLog = level;
-    if (!isLower) return;
-    this.leader.stop();
-    this.leader = this.elect();
   }
 
   /** Applies an entry directly. `term` is the term of the leader that decided it. */

@@ -22,6 +22,7 @@ import { type CommandOf, produceResponse } from "../../../lib/partition/commands
 import { MAX_SCHEDULES, type ScheduleDefinition } from "../../../lib/protocol/mod.ts";
 import { VirtualClock } from "../../support/virtual_time.ts";
 import { Applier } from "../../partition/support.ts";
+import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
@@ -29,7 +30,7 @@ const START_MS = Date.UTC(2027, 0, 1);
 
 class ScheduleWorld extends VirtualClock {
   readonly machine = new GroupMachine();
-  readonly partition = Object.assign(new Applier(), { level: THIRD_LEVEL });
+  readonly partition = Object.assign(new Applier(), { level: HIGHEST_LEVEL });
   /** The minutes since the start of the ticks that the partition has appended. */
   readonly ticks: number[] = [];
   /** How far the wall clock is ahead of virtual time. */
@@ -43,7 +44,7 @@ class ScheduleWorld extends VirtualClock {
     return START_MS + this.offsetMs + Math.floor(this.nowMs);
   }
 
-  apply(command: Uint8Array, level = THIRD_LEVEL) {
+  apply(command: Uint8Array, level = HIGHEST_LEVEL) {
     return this.machine.apply(command, { index: ++this.index, term: 1, timeMs: 0, level });
   }
 
@@ -53,7 +54,7 @@ class ScheduleWorld extends VirtualClock {
     const partitionRequest = async (...[, , , request]: [string, number, unknown, object]) => {
       await sleep(this, 1);
       if (this.isPartitionDown) throw new TrilogError("unavailable", "Cannot append: test");
-      const nowMs = this.partition.level >= FOURTH_LEVEL ? this.wallMs() : 0;
+      const nowMs = this.wallMs();
       const command = { ...request, nowMs, kind: "append_tick" } as CommandOf<"append_tick">;
       const { duplicate } = produceResponse.decode(this.partition.command(command));
       const [{ headers }] = recordsOf(command.batch);
@@ -66,7 +67,6 @@ class ScheduleWorld extends VirtualClock {
       ...{ clock: this, logger: silentLogger, machine: this.machine, coordinatorPartition: 0 },
       ...{ term: 1, isOver: () => false, logTimeMs: () => this.wallMs() },
       time: new ClusterTime(this),
-      clusterLevel: () => this.partition.level,
       client: { partitionRequest },
       propose: async (command) => {
         await sleep(this, 1);
@@ -76,7 +76,7 @@ class ScheduleWorld extends VirtualClock {
     });
   }
 
-  set(cron: string, more: Partial<ScheduleDefinition> = {}, name = "n", level = THIRD_LEVEL) {
+  set(cron: string, more: Partial<ScheduleDefinition> = {}, name = "n", level = HIGHEST_LEVEL) {
     const definition = {
       ...{ cron, zone: "UTC", key: null, value: utf8("v"), headers: [] },
       ...{ priority: "normal", missed: "latest" } as const,
@@ -229,41 +229,6 @@ Deno.test("scheduler: a new leader of a partition that was idle for hours ticks 
   assertEquals(world.ticks, [180]);
 });
 
-Deno.test("scheduler: at level 3, a clock that is far ahead sends nothing, and plans nothing for good", async () => {
-  const world = new ScheduleWorld();
-  world.set("*/10 * * * *");
-  await world.lead(1);
-  world.offsetMs = 365 * 24 * HOUR_MS;
-  world.set("25 * * * *", {}, "planned-wrongly");
-  await world.lead(4);
-  world.newLeader();
-  await world.lead(4);
-  assertMatch(world.problem!, /Ticks resume in 5\dm/);
-  world.offsetMs = 0;
-  await world.lead(17);
-  assertEquals([world.ticks, world.problem], [[10, 20, 25], null]);
-});
-
-Deno.test("scheduler: at level 3, after a long outage, ticks wait one hour in all, despite restarts", async () => {
-  const world = new ScheduleWorld();
-  world.set("0 3 * * *");
-  await world.run(10 * HOUR_MS);
-  for (let restart = 0; restart < 3; restart += 1) {
-    world.newLeader();
-    await world.lead(20);
-  }
-  assertEquals(world.ticks, []);
-  await world.lead(1);
-  assertEquals(world.ticks, [180]);
-  assertEquals(world.machine.schedules.clock.jumpedToMs, 0);
-});
-
-function fourthLevelWorld(): ScheduleWorld {
-  const world = new ScheduleWorld();
-  world.partition.level = FOURTH_LEVEL;
-  return world;
-}
-
 /** Restarts the server with a clock that is wrong by some minutes. */
 function restart(world: ScheduleWorld, errorMinutes: number): void {
   world.offsetMs = errorMinutes * MINUTE_MS;
@@ -271,7 +236,7 @@ function restart(world: ScheduleWorld, errorMinutes: number): void {
 }
 
 Deno.test("scheduler: after a long outage, the missed tick is sent at once", async () => {
-  const world = fourthLevelWorld();
+  const world = new ScheduleWorld();
   world.set("0 3 * * *");
   await world.run(10 * HOUR_MS);
   world.newLeader();
@@ -280,7 +245,7 @@ Deno.test("scheduler: after a long outage, the missed tick is sent at once", asy
 });
 
 Deno.test("scheduler: after a correction, the skipped ticks are sent, and none twice", async () => {
-  const world = fourthLevelWorld();
+  const world = new ScheduleWorld();
   world.set("*/10 * * * *");
   await world.lead(11);
   restart(world, 40);
@@ -297,7 +262,7 @@ Deno.test("scheduler: after a correction, the skipped ticks are sent, and none t
 });
 
 Deno.test("scheduler: ticks that a partition drops are not reported as sent", async () => {
-  const world = fourthLevelWorld();
+  const world = new ScheduleWorld();
   world.set("*/10 * * * *", { missed: "all" });
   restart(world, 60);
   await world.lead(1);

@@ -117,10 +117,6 @@ Deno.test("schedules: a backup holds all of them, and they tick after the restor
   const set = (at: number) =>
     schedules.set(`n${at}`, { cron: "0 0 1 6 *", value: "v".repeat(4_000) });
   await world.settle(Promise.all(Array.from({ length: 120 }, (_, at) => set(at))));
-  const older = world.startBackup({ withData: false, maxLevel: SECOND_LEVEL });
-  await world.settle(older.done);
-  assertMatch(older.warnings.join(), /omits 122 schedules/);
-  assert(levelOfBackup(older.file) <= SECOND_LEVEL);
   const file = await world.backUp({ withData: false });
   const restored = await World.start(4);
   const { brokers } = restored.cluster.deployment;

@@ -193,9 +193,3 @@ Deno.test("SQS queues: ten messages of the largest size arrive in several respon
   assertEquals(seen.map(([digit]) => digit).join(""), "0123456789");
 });
 
-Deno.test("SQS queues: a cluster at feature level 2 refuses them", async () => {
-  const world = await World.start(1, {}, SECOND_LEVEL);
-  await world.createTopic("mail");
-  const queue = new TestQueue(world, "mail");
-  assertEquals(await refusal(queue, queue.poll()), "unsupported_version");
-});

@@ -258,7 +258,6 @@ Deno.test("the outbox of a deleted group is restored, and a child without a topi
   assertEquals((await restored.settle(parent.result({ timeoutMs: 4_000 })))[0], "lost");
   await world.settle(world.client.jobs("parents").delete());
   await world.settle(world.client.jobs("children").delete());
-  await failure(world.backUp({ maxLevel: THIRD_LEVEL }), "unsupported_version", "group parents");
   const withoutGroups = await World.restored(await world.backUp());
   await withoutGroups.cluster.run(1_000);
   assertEquals(await withoutGroups.values("events"), ["p"]);
@@ -295,7 +294,6 @@ Deno.test("backups that would omit steps are refused, and so are pages that no j
   }
   await callOf(world, protocol.saveJobsMethod, { ...name, limit: 1 });
   assertEquals((await world.settle(saveWork(world.client, "parents"))).sharePartitions.length, 1);
-  await failure(world.backUp({ maxLevel: THIRD_LEVEL }), "unsupported_version", "--max-level");
   const settingsOnly = await World.restored(await world.backUp({ withData: false }));
   assertEquals(leaderOf(settingsOnly, "parents").machine.group("parents").settings.steps, true);
   const file = await world.backUp();

@@ -34,15 +34,4 @@ Deno.test("a restore keeps a stored failure, and the backup of an earlier releas
   await restored.settle(order.signal("closed").then(() => order.result()));
   await restored.settle(after.worker.stop());
   assertEquals([before.effects, after.effects], [["tried", "refunded"], []]);
-
-  await failure(world.backUp({ maxLevel: SIXTH_LEVEL }), "unsupported_version", "--max-level");
-  const { rpc } = leaderOf(world, "orders").server.broker.process;
-  const name = "groups.read_steps_view";
-  const served = rpc.methods.get(name);
-  const asOlder = (call) => Object.assign(call, { caller: { ...call.caller, level: SIXTH_LEVEL } });
-  rpc.methods.set(name, {
-    ...served,
-    handler: (params, call) => served.handler(params, asOlder(call)),
-  });
-  await failure(world.backUp(), "invalid_argument", "would save as a success");
 });

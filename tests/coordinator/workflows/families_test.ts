@@ -106,22 +106,6 @@ Deno.test("the timeout of children cancels those that have not ended, and the wa
     await stopAll(workers);
   }));
 
-Deno.test("level 4 refuses a timeout of children, and a reset that would scan children again", () =>
-  scenario(async ({ client, wait }) => {
-    const [orders, parts] = ["orders", "parts"]
-      .map((name) => client.queue(name, { steps: true, retries: 0 }));
-    const worker = orders.process(async (job) => {
-      return statesOf(await job.children("all", [parts.child(0)], job.data));
-    }, QUIET);
-    const [timed, plain] = [await orders.add({ timeoutMs: 1 }), await orders.add({})];
-    await failure(timed.result(), "job_failed", "needs feature level 5");
-    await wait(3_000);
-    await failure(resetTo(client, "parts", 0), "group_not_empty", "1 unfinished job");
-    await resetTo(client, "parts", 1);
-    assertEquals(await plain.result(), ["lost"]);
-    await worker.stop();
-  }, FOURTH_LEVEL));
-
 Deno.test("a reset reports only the children as lost that it skips", () =>
   scenario(async ({ client, wait }) => {
     const [orders, parts] = ["orders", "parts"].map((name) => client.queue(name, { steps: true }));

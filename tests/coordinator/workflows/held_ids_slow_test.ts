@@ -241,12 +241,6 @@ Deno.test("a topic gets no further partitions while it holds ids", () =>
     assertEquals((await grow()).partitions, 3);
   }));
 
-Deno.test("a cluster below level 7 refuses to hold ids", () =>
-  scenario(
-    ({ client }) => failure(client.createTopic("a", { holdIds: true }), "unsupported_version"),
-    SIXTH_LEVEL,
-  ));
-
 Deno.test("held ids survive a snapshot and a time step, and keep their order when they are released", () => {
   const table = new IdTable();
   const [a, b] = ["a", "b"].map(idHashOf);

@@ -114,22 +114,6 @@ Deno.test("a value past a limit makes its job dead, with an error that names the
     { ...ONE_SERVER, limits: { valueBytesPerJob: 2 * MIB } },
   ));
 
-Deno.test("below the feature level, the earlier limits hold", () =>
-  scenario(
-    async ({ client }) => {
-      const orders = client.workflow("orders", { version: 1 });
-      orders.process((job) => agentOf(job.data)(job), QUIET);
-      await failure(
-        (await orders.add([300_000])).result(),
-        "job_failed",
-        "262144 bytes. Store it elsewhere, and keep a reference to it. From feature level 9 on",
-      );
-      await failure((await orders.add(PAGES)).result(), "job_failed", "at most 524,288 bytes");
-    },
-    EIGHTH_LEVEL,
-    ONE_SERVER,
-  ));
-
 Deno.test("a worker that does not know large values never receives a job that has any", () =>
   releaseScenario(async ({ world, orders, deploy, reaches, wait, printed }) => {
     const worker = await deploy(1, agentOf([MIB]));

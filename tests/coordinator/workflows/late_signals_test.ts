@@ -156,22 +156,4 @@ Deno.test("a restored job still refuses late signals, and inspect shows that", a
     const { value } = parts.find(({ name }) => name.startsWith("wait item 0 of job"));
     assertEquals(value, "timed out, and refuses item");
   }
-  const error = await world.backUp({ maxLevel: EIGHTH_LEVEL }).catch((thrown) => thrown);
-  assertMatch(error.message, /--max-level|refuses late signals/);
 });
-
-for (const version of [undefined, 1]) {
-  Deno.test(`below feature level 9, refuseLate is refused with version ${version}`, () =>
-    scenario(
-      async ({ client, wait }) => {
-        const orders = client.workflow("orders", { version });
-        orders.process((job) => collect(job), QUIET);
-        const job = await orders.add(1);
-        await wait(5_000);
-        assertStringIncludes((await job.status()).error.message, "needs feature level 9");
-        assertEquals((await job.timeline()).steps, []);
-      },
-      EIGHTH_LEVEL,
-      { managers: 1, brokers: 1 },
-    ));
-}

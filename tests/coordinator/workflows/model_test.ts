@@ -4,7 +4,7 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
+import { HIGHEST_LEVEL, SERVED_LEVEL } from "../../../lib/base/levels.ts";
 import { THIRD_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { MICROTASK_TURNS } from "../../../lib/verify/sim/deployment/deployment.ts";
@@ -44,7 +44,6 @@ async function check(position: number, fault, level = HIGHEST_LEVEL): Promise<bo
   const { world, scheduler } = simulation;
   const steps = simulation.workloads.get("steps");
   const setUp = steps.setUp.bind(steps);
-  // The jobs may stem from a level without steps.
   steps.setUp = async () => {
     const random = new Prng(SEED);
     for (let count = 0; count < WORKFLOWS; count += 1) {
@@ -88,5 +87,5 @@ testAfterSteps(
   "a rise of the level and a failover",
   9,
   { kind: "crash", node: 0, leaderOf: 0, promised: false, forMs: 1_000 },
-  THIRD_LEVEL,
+  SERVED_LEVEL,
 );

@@ -10,23 +10,6 @@ import { messagesIn, untilState } from "./observations.ts";
 const QUIET = { onError() {} };
 const hang = () => new Promise(() => {});
 
-Deno.test("a save with messages is refused below level 5, and the steps beside it are stored", () =>
-  scenario(async ({ client }) => {
-    await client.createTopic("rows");
-    const queue = client.queue("q", { steps: true, retries: 0 });
-    const worker = queue.process(async (job) => {
-      const messages = [{ topic: "rows", value: 1 }];
-      const [refusal, value] = await Promise.all([
-        job.save("page", 1, { messages }).catch((error) => error),
-        job.step("other", () => 7),
-      ]);
-      await job.save("plain", 1, { messages: [] });
-      return [refusal.code, /level 5/.test(refusal.message), value, job.saved("page") ?? null];
-    });
-    assertEquals(await (await queue.add(1)).result(), ["unsupported_version", true, 7, null]);
-    await worker.stop();
-  }, FOURTH_LEVEL));
-
 Deno.test("a step that has lost to a timer does not keep a failed job running", () =>
   scenario(async ({ client, wait }) => {
     const queue = client.queue("q", { steps: true, retries: 0 });

@@ -88,14 +88,3 @@ Deno.test("without a server, a dead repairable child suspends its parent until a
   assertEquals((await run({ repairable: false })).result, "dead: down");
 });
 
-Deno.test("below feature level 6, the option fails the attempt and creates no child", () =>
-  scenario(
-    async ({ client }) => {
-      await using app = shop(client);
-      const order = await app.orders.add({});
-      assertMatch(await order.result().catch(String), /repairable needs feature level 6/);
-      assertEquals((await app.labels.list()).jobs, []);
-    },
-    FIFTH_LEVEL,
-    { managers: 1, brokers: 1 },
-  ));

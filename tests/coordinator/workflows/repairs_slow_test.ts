@@ -96,24 +96,6 @@ Deno.test("group dead --revive counts the children whose parents know of their d
     assertMatch(output, /^warning: 1 dead child job was retried, although .* --skip-reported$/m);
   }));
 
-Deno.test("below level 7, skipReported is refused only in a queue that can have children", () =>
-  scenario(
-    async ({ client, wait }) => {
-      await using app = shop(client);
-      const mail = client.queue("mail", { retries: 0 });
-      const worker = mail.process(() => Promise.reject("down"), QUIET);
-      await Promise.all([mail.add(1), app.orders.add("refund")]);
-      await wait(2_000);
-      await worker.stop();
-      const options = { skipReported: true };
-      assertEquals(await mail.retry(DEAD, options), 1);
-      await failure(app.parcels.retry(DEAD, options), "unsupported_version", "or retry without");
-      assertEquals((await app.parcels.counts()).dead, 1);
-    },
-    SIXTH_LEVEL,
-    ONE_SERVER,
-  ));
-
 Deno.test("a retry selects jobs by the times at which they were added and died", () =>
   smallScenario(async ({ client, wait }) => {
     const queue = client.queue("q", { retries: 0 });

@@ -94,12 +94,6 @@ async function headersOfSentJobs({ client, wait }, handler, count = 1) {
   return (await bills.list({ limit: 2 })).jobs.map(({ headers }) => headers.map(({ key }) => key));
 }
 
-Deno.test("nothing has an origin below level 5", async () => {
-  const test = async (context) =>
-    assertEquals(await headersOfSentJobs(context, (job) => job.send("bills", 1)), [[]]);
-  await scenario(test, FOURTH_LEVEL, SMALL);
-});
-
 Deno.test("what a sent job sends or creates keeps its key too", async () => {
   const world = await World.start(1, SMALL);
   await world.settle(world.client.queue("imports", { steps: true }).add(1));
@@ -160,18 +154,6 @@ Deno.test("a worker cannot pass on the header that sets its job's key", () => {
   assertEquals(delivered("bills.book", { ...MESSAGE, headers }, 1).headers, []);
 });
 
-Deno.test("the code of 0.5.0 derives the same keys, and finds no parent in a queue", async () => {
-  if (!hasSources(LEVEL_4_RELEASE)) return;
-  const folder = `${await sourcesOf(LEVEL_4_RELEASE)}/lib/queue`;
-  const released = await import(`${folder}/client/idempotency_key.ts`);
-  const links = await import(`${folder}/protocol/parent_link.ts`);
-  for (const group of ["bills", "bills.book"]) {
-    const job = delivered(group, withOrigins([MESSAGE], "sender")[0]);
-    assertEquals(released.idempotencyKeyOf(group, job), idempotencyKeyOf(group, job));
-    assertEquals(links.childHeaderIn(job.headers, job.topic), null);
-  }
-});
-
 Deno.test("the keys of stored jobs never change", () => {
   const [sent] = withOrigins([MESSAGE], "sender");
   const ofAddress = "0ba88790028e2bcf6e34281a44463ac5";
@@ -207,13 +189,11 @@ async function keysInQueue({ client, cluster }: World, otherJobs: number) {
   return keys;
 }
 
-Deno.test("from level 6 on, a job that is sent to a queue object keeps its key after a restore", async () => {
-  for (const level of [FIFTH_LEVEL, undefined]) {
-    const world = await World.start(1, SMALL, level);
+Deno.test("a job that is sent to a queue object keeps its key after a restore", async () => {
+    const world = await World.start(1, SMALL);
     await world.settle(world.client.queue("imports", { steps: true }).add(1));
     const file = await world.backUp();
     const before = await keysInQueue(world, 0);
     const after = await keysInQueue(await World.restored(file), 1);
-    assertEquals(after.filter((key) => before.includes(key)).length, level ? 0 : 8);
-  }
+    assertEquals(after.filter((key) => before.includes(key)).length, 8);
 });

@@ -197,12 +197,6 @@ Deno.test("a worker that has lost its job stores no step, sends no message and c
     await worker.stop();
   }));
 
-Deno.test("a queue with steps names the feature level that it needs", () =>
-  scenario(async ({ client }) => {
-    const worker = client.queue("q", { steps: true }).process(() => {});
-    assertMatch((await failure(worker.ready, "unsupported_version")).message, /level 4/);
-  }, THIRD_LEVEL));
-
 Deno.test("a worker that would ignore steps gets a refusal that it does not retry", () =>
   scenario(async ({ client }) => {
     await client.queue("q", { steps: true }).add(1);

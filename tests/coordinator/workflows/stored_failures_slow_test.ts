@@ -130,13 +130,3 @@ Deno.test("only the permanent failure of a child reaches its parent before a rep
     assertEquals(value.map(({ state }) => state), ["dead", "done", "done", "done"]);
   }));
 
-Deno.test("a cluster below level 7 refuses workflows and failures, and ignores the header", () =>
-  RestWorld.run({ brokers: 1, level: SIXTH_LEVEL }, async (world) => {
-    const refusal = await world.ask(`PUT ${GROUP}`, { topics: ["mail"], workflow: true });
-    assertEquals(refusal.code, "unsupported_version");
-    await world.ok(`PUT ${GROUP}`, { topics: ["mail"], steps: true, workflow: false });
-    await world.ok(SEND, { text: "a" });
-    const { jobs: [{ job }] } = await world.ask(`POST ${WORK}/take`, { wait_seconds: 5 }, NEW);
-    const { code } = await world.ask(`POST ${WORK}/step`, { job, name: "a", error: ERROR });
-    assertEquals(code, "unsupported_version");
-  }));

@@ -26,8 +26,8 @@ function application(world, version, handler) {
   return { orders, removed, seen, stop, lifetimeOf };
 }
 
-async function restoredFrom(file: string, level?: number) {
-  const world = await World.start(99, ONE_SERVER, level);
+async function restoredFrom(file: string) {
+  const world = await World.start(99, ONE_SERVER);
   await world.restore(file);
   return world;
 }
@@ -111,9 +111,6 @@ Deno.test("a restored job continues as the original does, with the same keys and
   await third.cluster.run(3_000);
   await again.stop();
   assertEquals([again.seen, again.removed], [[], []]);
-
-  await failure(restoredFrom(file, SEVENTH_LEVEL), "unsupported_version", "feature level 8");
-  await failure(world.backUp({ maxLevel: SEVENTH_LEVEL }), "unsupported_version", "--max-level");
 });
 
 Deno.test("a restore keeps holds, clean-ups and pending cancellations, and sends each message once", async () => {
@@ -160,18 +157,3 @@ Deno.test("a restore keeps holds, clean-ups and pending cancellations, and sends
   assertEquals(removed.sort(), ids.sort());
 });
 
-Deno.test("a large value alone keeps a backup from an earlier level", async () => {
-  const world = await World.start(1, ONE_SERVER);
-  const { orders, stop } = application(world, undefined, async (job) => {
-    await job.step("large", () => LARGEST);
-    await job.waitFor("go");
-  });
-  await world.settle(orders.add(1));
-  await world.cluster.run(3_000);
-  await stop();
-  await failure(
-    restoredFrom(await world.backUp(), SEVENTH_LEVEL),
-    "unsupported_version",
-    "level 8",
-  );
-});

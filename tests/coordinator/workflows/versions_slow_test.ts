@@ -212,14 +212,3 @@ Deno.test("a replay warns once about each stored step that is waived and not cal
     );
   }));
 
-Deno.test("below feature level 8, versions and signal ids are refused", () =>
-  scenario(
-    async ({ client }) => {
-      const orders = client.workflow("orders", { version: 1 });
-      const job = await orders.add(1);
-      await failure(job.signal("go", 1, { id: "a" }), "unsupported_version", "level 8");
-      await failure(orders.process(() => {}, QUIET).finished, "unsupported_version", "level 8");
-    },
-    SEVENTH_LEVEL,
-    { managers: 1, brokers: 1 },
-  ));

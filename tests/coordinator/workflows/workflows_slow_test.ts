@@ -41,20 +41,6 @@ Deno.test("a workflow has its defaults, keeps a history that exists, and resets 
     assertThrows(() => client.workflow("c", { steps: false }), Error, "Cannot use option steps");
   }));
 
-Deno.test("below feature level 7, a workflow neither takes jobs nor runs them", () =>
-  scenario(
-    async ({ client }) => {
-      await client.queue("old", { steps: true }).add(1);
-      for (const name of ["new", "old"]) {
-        const [orders, text] = [client.workflow(name), `Cannot use workflow ${name}: `];
-        assertMatch((await failure(orders.add(1), "unsupported_version", text)).message, /level 7/);
-        await failure(orders.process(() => {}, QUIET).finished, "unsupported_version", text);
-      }
-    },
-    SIXTH_LEVEL,
-    { managers: 1, brokers: 1 },
-  ));
-
 Deno.test("a workflow holds the id of a suspended job, and frees it a lifetime after the job's end", () =>
   smallScenario(async ({ client, wait }) => {
     const orders = client.workflow("orders");

@@ -182,7 +182,3 @@ Deno.test("a copy differs from its batch only in the names of the reserving head
   }
 });
 
-Deno.test("reruns stay unchanged while older servers may run, but not while that is unknown", () => {
-  const at = (level) => addsOnlyCopies({ allows: () => false }, { kind: "user" }, "pay", level);
-  assertEquals([at(SIXTH_LEVEL), at(null)], [false, true]);
-});

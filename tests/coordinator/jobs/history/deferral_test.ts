@@ -57,12 +57,6 @@ Deno.test("entries that nobody reads share a pass, and wait at most 15 seconds",
     assert(uncopied() < 64);
   }));
 
-Deno.test("below the feature level, nothing is deferred", () =>
-  deferring(async ({ run, uncopied }) => {
-    await run(3);
-    assertEquals(uncopied(), 0);
-  }, EIGHTH_LEVEL));
-
 const READS = {
   "a consumer": async ({ client }) => (await storedHistory(client)).entries.length,
   "an offset": ({ client }) => client.offset("q.history", 0, "latest"),

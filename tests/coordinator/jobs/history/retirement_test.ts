@@ -211,17 +211,3 @@ Deno.test("an original stays until its dead letter is written, and one in the hi
     assertEquals((await app.queue.rerun(DEAD)).added, 0);
   }));
 
-Deno.test("an older server leaves the original dead, and the report says so", () =>
-  scenario(
-    async ({ client }) => {
-      await using app = shop(client);
-      await app.kill("a");
-      for (const count of [1, 0]) {
-        const { added, stillDead } = await app.queue.rerun(DEAD);
-        assertEquals([added, ...listed(stillDead)], [count, "old_server q/0/0"]);
-      }
-      assertEquals(await app.queue.retry(DEAD), 1);
-    },
-    FIFTH_LEVEL,
-    { managers: 1, brokers: 1 },
-  ));

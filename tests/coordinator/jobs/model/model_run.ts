@@ -41,7 +41,7 @@ export interface RunOptions {
   readonly level?: number;
   readonly partitions?: number;
   readonly isUntilDone?: boolean;
-  /** How long the group keeps results, from the time at which the cluster is able to. */
+  /** How long the group keeps results. */
   readonly keepResultsMs?: number;
   readonly settings?: WorkerSettings & Partial<Pick<Settings, "hasDeadLetters" | "isQueue">>;
 }
@@ -73,7 +73,7 @@ export async function runModel(
     await JobCluster.start(options.seed, options.level ?? HIGHEST_LEVEL, names),
     options,
   );
-  const directed = run.setUp().then(() => run.keepResults(options.level)).then(() => direct(run))
+  const directed = run.setUp().then(() => run.keepResults()).then(() => direct(run))
     .then(() => run.audit());
   const violations: Violation[] = [];
   try {
@@ -104,16 +104,15 @@ export class ModelRun {
   constructor(readonly cluster: JobCluster, readonly options: RunOptions) {
     this.random = cluster.virtual.random.fork();
     this.partitions = options.partitions ?? 1;
-    if ((options.level ?? HIGHEST_LEVEL) >= THIRD_LEVEL) this.history.thirdLevelMs = 0;
     this.drivers = this.newDrivers();
   }
 
   private newDrivers(): Record<DriverName, Driver> {
-    const { cluster, hasThirdLevel } = this;
+    const { cluster } = this;
     const { addresses, names, partitionOf } = cluster;
     return Object.fromEntries(this.driverNames.map((name) => {
       const program = cluster.newProgram("user");
-      return [name, new DRIVERS[name]({ program, addresses, names, partitionOf, hasThirdLevel })];
+      return [name, new DRIVERS[name]({ program, addresses, names, partitionOf })];
     })) as unknown as Record<DriverName, Driver>;
   }
 
@@ -121,7 +120,6 @@ export class ModelRun {
     return this.cluster.names.isQueue ? QUEUE_DRIVER_NAMES : DRIVER_NAMES;
   }
 
-  readonly hasThirdLevel = () => this.history.thirdLevelMs < Infinity;
 
   sleep(forMs: number): Promise<void> {
     return this.cluster.sleep(forMs);
@@ -164,10 +162,10 @@ export class ModelRun {
     this.history.changes.push({ fromMs: 0, toMs: 0, settings });
   }
 
-  /** Makes the group keep results, if the options ask for that and the cluster's level allows it. */
-  async keepResults(level = HIGHEST_LEVEL): Promise<void> {
+  /** Makes the group keep results, if the options ask for that. */
+  async keepResults(): Promise<void> {
     const { cluster, history, options: { keepResultsMs } } = this;
-    if (keepResultsMs === undefined || level < JOB_RESULTS_LEVEL) return;
+    if (keepResultsMs === undefined) return;
     await cluster.client.jobs(cluster.names.group).configure({ keepResultsMs });
     history.keptResults = { forMs: keepResultsMs, fromMs: cluster.nowMs };
   }
@@ -255,11 +253,11 @@ export class ModelRun {
 
   /** Starts a worker, which is restarted whenever it is killed. */
   startWorker(driver: DriverName, options: Omit<WorkerOptions, "stop">): SimulatedWorker {
-    const { cluster, history, hasThirdLevel, shift } = this;
+    const { cluster, history, shift } = this;
     const { settings, ...restarted } = options;
     if (settings !== undefined) this.recordChange(settings).toMs = cluster.nowMs + 2 * EFFECT_MS;
     const context = {
-      ...{ cluster, history, hasThirdLevel, fail: this.failure.reject },
+      ...{ cluster, history, fail: this.failure.reject },
       scriptOf: (name: string) => this.isDraining ? () => SUCCEED : this.scripts.get(name)!,
       hasResults: this.options.keepResultsMs !== undefined,
       longestLeaseMs: () => this.longestLeaseMs,
@@ -337,8 +335,6 @@ export class ModelRun {
 
   async upgrade(level = HIGHEST_LEVEL, beforeRise?: () => Promise<void>): Promise<void> {
     await this.disturb("upgrade", 3, () => this.cluster.upgrade(level, beforeRise));
-    this.history.thirdLevelMs = Math.min(this.history.thirdLevelMs, this.cluster.nowMs);
-    if (!this.keepsResults) await this.keepResults(level);
   }
 
   /**
@@ -404,13 +400,11 @@ export class ModelRun {
     await this.recover();
     await this.sleep(QUIET_MS);
     const { cluster, drivers, options, partitions } = this;
-    const hasLists = this.hasThirdLevel();
     const { hasDeadLetters } = history.settings;
-    const measuredPartitions = hasLists && options.isUntilDone ? partitions : 0;
+    const measuredPartitions = options.isUntilDone ? partitions : 0;
     const audit = await readAudit({
       cluster,
       drivers,
-      hasLists,
       hasDeadLetters,
       measuredPartitions,
     });

@@ -3,7 +3,7 @@
  * a restart, a restore or a rise of the feature level may follow any step.
  */
 
-import { HIGHEST_LEVEL } from "../../../../lib/base/levels.ts";
+import { HIGHEST_LEVEL, SERVED_LEVEL } from "../../../../lib/base/levels.ts";
 import { SECOND_LEVEL, THIRD_LEVEL } from "../../../../lib/base/stored_levels.ts";
 import { Prng } from "../../../../lib/base/prng.ts";
 import { type ModelRun, runModel, type Verdict } from "./model_run.ts";
@@ -22,7 +22,7 @@ const OUTCOMES: readonly Step["outcome"][] = [
 
 export function runOrderedSeed(seed: number): Promise<Verdict> {
   const random = new Prng(seed);
-  const level = random.pick([SECOND_LEVEL, THIRD_LEVEL, HIGHEST_LEVEL]);
+  const level = random.pick([SERVED_LEVEL, HIGHEST_LEVEL, HIGHEST_LEVEL]);
   return runModel({ seed, level, settings: { ordered: true } }, async (run) => {
     let mayRise = level < HIGHEST_LEVEL;
     run.startWorker("library", { concurrency: 2 });

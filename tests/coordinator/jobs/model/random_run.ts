@@ -1,6 +1,6 @@
 /** This module derives a run of the model test from a seed. */
 
-import { HIGHEST_LEVEL } from "../../../../lib/base/levels.ts";
+import { HIGHEST_LEVEL, SERVED_LEVEL } from "../../../../lib/base/levels.ts";
 import { FOURTH_LEVEL, SECOND_LEVEL, THIRD_LEVEL } from "../../../../lib/base/stored_levels.ts";
 import { Prng } from "../../../../lib/base/prng.ts";
 import type { SettingsChange } from "./drivers/driver.ts";
@@ -45,20 +45,19 @@ export type Feature = typeof FEATURES[number];
 /** The feature levels at which a run starts and ends. */
 type Levels = readonly [start: number, end: number];
 
-/** Most seeds run at the highest level. The others stay at a released level, or rise from it. */
+/** Most seeds run at the highest level. The others stay at the served level, or rise from it. */
 function levelsOf(seed: number): Levels {
-  if (seed % 4 === 3) return [seed % 8 === 3 ? THIRD_LEVEL : FOURTH_LEVEL, HIGHEST_LEVEL];
-  if (seed % 8 !== 4) return [HIGHEST_LEVEL, HIGHEST_LEVEL];
-  return seed % 16 === 4 ? [THIRD_LEVEL, THIRD_LEVEL] : [FOURTH_LEVEL, FOURTH_LEVEL];
+  if (seed % 4 === 3) return [SERVED_LEVEL, HIGHEST_LEVEL];
+  return seed % 8 === 4 ? [SERVED_LEVEL, SERVED_LEVEL] : [HIGHEST_LEVEL, HIGHEST_LEVEL];
 }
 
-/** Runs a work group. One seed in five starts at level 2, whatever `levels` says. */
+/** Runs a work group. */
 export function runSeed(seed: number, [start, end] = levelsOf(seed)): Promise<Verdict> {
   const random = new Prng(seed);
   const features = new Set(FEATURES.filter(() => random.chance(0.5)));
   const options = {
     seed,
-    level: random.chance(0.2) ? SECOND_LEVEL : start,
+    level: start,
     partitions: random.pick([1, 1, 3]),
     isUntilDone: random.chance(0.6),
     settings: {
@@ -110,17 +109,16 @@ const FOR_RESULTS: readonly Feature[] = ["server faults", "crashes", "commands",
 
 /**
  * Runs a group that keeps results, and restores it from a backup at the end. Of four seeds, one
- * rises from level 3 or 4, one keeps results only briefly, and one is an SQS queue.
+ * rises from the served level, one keeps results only briefly, and one is an SQS queue.
  */
 export function runResultSeed(seed: number, endLevel = HIGHEST_LEVEL): Promise<Verdict> {
   const random = new Prng(seed);
-  const oldLevel = seed % 8 === 2 ? THIRD_LEVEL : FOURTH_LEVEL;
   const isQueue = seed % 4 === 0;
   const excluded = ["extremes", "schedule", ...isQueue ? NOT_FOR_QUEUES : []];
   const chosen = FEATURES.filter((one) => !excluded.includes(one) && random.chance(0.5));
   const options = {
     seed,
-    level: seed % 4 === 2 ? oldLevel : endLevel,
+    level: seed % 4 === 2 ? SERVED_LEVEL : endLevel,
     keepResultsMs: seed % 4 === 3 ? 8_000 : DAY_MS,
     partitions: random.pick([1, 3]),
     isUntilDone: true,
@@ -166,7 +164,7 @@ export class RandomDirector {
       if (isUpgraded) this.fail(() => run.upgrade(endLevel));
       return this.round();
     };
-    if (features.has("schedule") && run.hasThirdLevel()) {
+    if (features.has("schedule")) {
       await withSchedule(run, this.operatorName, random.pick(["latest", "all"]), secondRound);
     } else await secondRound();
     await this.drain();
@@ -213,7 +211,6 @@ export class RandomDirector {
   private async operate(): Promise<void> {
     const { run, random, features } = this;
     const inBackground = (work: () => Promise<unknown>) => () => this.start(work());
-    const isNew = run.hasThirdLevel();
     const operations: [weight: number, isEnabled: boolean, operate: () => unknown][] = [
       [40, true, inBackground(() => this.send())],
       [4, true, inBackground(() => this.sendBatch())],
@@ -226,8 +223,8 @@ export class RandomDirector {
         () => this.fail(() => run.fail(random.pick(SERVER_FAULTS))),
       ],
       [3, features.has("settings"), () => this.changeSettings()],
-      [4, features.has("limits") && isNew, () => this.changeLimits()],
-      [12, features.has("commands") && isNew, () => this.command()],
+      [4, features.has("limits"), () => this.changeLimits()],
+      [12, features.has("commands"), () => this.command()],
       [20, run.keepsResults, inBackground(() => this.lookUp())],
       [1, features.has("partitions") && run.partitions < 4, () => this.addPartition()],
     ];
@@ -273,10 +270,10 @@ export class RandomDirector {
     if (features.has("extremes") && random.chance(0.15)) {
       const extreme = random.chance(0.2)
         ? { bytes: random.pick(LARGE_BYTES) }
-        : run.hasThirdLevel() && { delayMs: random.pick(LONG_DELAYS_MS), ttlMs: null };
+        : { delayMs: random.pick(LONG_DELAYS_MS), ttlMs: null };
       return run.send(driver, { ...request, ...extreme }, this.script());
     }
-    if (!features.has("ids") || !run.hasThirdLevel() || random.chance(0.6)) {
+    if (!features.has("ids") || random.chance(0.6)) {
       return run.send(driver, request, this.script());
     }
     const earlier = [...run.history.jobs.values()]
@@ -304,13 +301,13 @@ export class RandomDirector {
     const jobs = Array.from({ length: random.pick([3, 12]) }, () => (
       [this.request(), this.script()] as const
     ));
-    const isTransaction = this.features.has("transactions") && this.run.hasThirdLevel();
+    const isTransaction = this.features.has("transactions");
     return this.run.sendAll(jobs, isTransaction ? random.pick(["commit", "abort"]) : undefined);
   }
 
   private request(): Partial<JobRequest> {
     const { random } = this;
-    const hasPriority = this.features.has("priorities") && this.run.hasThirdLevel();
+    const hasPriority = this.features.has("priorities");
     return {
       key: random.chance(0.5) ? `key${random.below(4)}` : null,
       delayMs: random.chance(0.2) ? random.pick(SHORT_DELAYS_MS) : 0,
@@ -353,7 +350,7 @@ export class RandomDirector {
       { leaseMs: random.pick([2_000, 5_000]) },
       { backoffMs: random.pick([1_000, 2_000]), longestBackoffMs: 2_000 },
     ]);
-    if (run.hasThirdLevel() && random.chance(0.6)) return await this.configure(settings);
+    if (random.chance(0.6)) return await this.configure(settings);
     // A worker does not report when its settings apply, so no fault may delay them.
     if (this.isFailing) return;
     run.startWorker(random.pick(["library", "cli"]), { concurrency: 1, settings });

@@ -25,7 +25,6 @@ const RESTART_MS = 200;
 export interface WorkersContext {
   readonly cluster: JobCluster;
   readonly history: History;
-  readonly hasThirdLevel: () => boolean;
   /** Whether the workers report progress and results. */
   readonly hasResults: boolean;
   readonly scriptOf: (name: string) => Script;
@@ -49,7 +48,7 @@ export class SimulatedWorker {
     /** Called when the worker should be restarted after a crash. */
     private readonly restart: () => void,
   ) {
-    const { cluster, history, hasThirdLevel } = context;
+    const { cluster, history } = context;
     const program = this.program = cluster.newProgram(driver);
     const { addresses, names, partitionOf } = cluster;
     const usesIdentity = cluster.seed % 2 === 0;
@@ -58,7 +57,6 @@ export class SimulatedWorker {
       addresses,
       names,
       partitionOf,
-      hasThirdLevel,
       usesIdentity,
     });
     const { concurrency, idleMs = null } = options;
@@ -89,9 +87,8 @@ export class SimulatedWorker {
     const { nowMs } = cluster;
     const running = record.runs.filter(({ toMs }) => toMs === Infinity);
     for (const run of running) run.toMs = nowMs;
-    // Only a job that was to start at once may lose an attempt, but level 2 cannot tell them apart.
-    const mayLoseAttempt = running.length < record.concurrency ||
-      (record.mayPrefetch && history.thirdLevelMs === Infinity);
+    // Only a job that was to start at once may lose an attempt.
+    const mayLoseAttempt = running.length < record.concurrency;
     history.hazards.push({
       ...{ what: `${record.name} is killed`, isServerFault: false, attempts: +mayLoseAttempt },
       ...{ fromMs: nowMs, toMs: nowMs + 20, recoveredMs: nowMs + longestLeaseMs() + 2 * EFFECT_MS },

@@ -33,33 +33,13 @@ Deno.test("a backup restores results in their order, and the ids of unfinished j
   await world.settle(queue.cancel({ id: "cancelled" }));
   const withoutTimes = ({ results }) => results.map(({ endedAtMs: _, ...result }) => result);
   const before = withoutTimes(await world.settle(queue.results()));
-  const file = await world.backUp({ maxLevel: 5 });
+  const file = await world.backUp();
   const restored = await World.restored(file);
   const copy = restored.client.queue("q");
   assertEquals(withoutTimes(await restored.settle(copy.results())), before);
   assertEquals((await restored.settle(copy.statistics())).results, 21);
   assertEquals(await restored.settle(copy.job({ id: "0" }).result()), valueOf(0));
   assertEquals((await restored.settle(copy.job({ id: "later" }).status())).state, "delayed");
-  const older = world.startBackup({ maxLevel: THIRD_LEVEL });
-  await world.settle(older.done);
-  assertMatch(older.warnings.join("\n"), /results of group q are omitted/);
-  assertEquals([levelOfBackup(file), levelOfBackup(older.file)], [4, 2]);
-});
-
-Deno.test("ids that are derived from a rerun's do not prevent a backup for level 6", async () => {
-  const world = await World.start(1);
-  const queue = world.client.queue("q");
-  const worker = queue.process(() => "sent");
-  const [done, open] = ["a~rerun-t-mail", "a~rerun-t-reminder"];
-  await world.settle(queue.add(0, { id: open, delayMs: 600_000 }));
-  await world.settle(queue.add(0, { id: done }).then((job) => job.result()));
-  await world.settle(worker.stop());
-  const file = await world.backUp({ maxLevel: 6 });
-  assertEquals([levelOfBackup(file), levelOfBackup(await world.backUp())], [6, 7]);
-  const restored = await World.restored(file);
-  const copy = restored.client.queue("q");
-  assertEquals(await restored.settle(copy.job({ id: done }).result()), "sent");
-  assertEquals((await restored.settle(copy.job({ id: open }).status())).state, "delayed");
 });
 
 Deno.test("a job that a backup saved as unfinished keeps its id and loses its later result", () => {

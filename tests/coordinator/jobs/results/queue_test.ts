@@ -206,25 +206,6 @@ Deno.test("a result that cannot be stored makes its job dead, unless results are
     }
   }));
 
-Deno.test("below feature level 4 a queue runs its jobs, and result names the level", () =>
-  scenario(async ({ client }) => {
-    const queue = client.queue("mail", { retries: 2, keepResultsMs: 5_000 });
-    const job = await queue.add("a");
-    const { promise, resolve } = Promise.withResolvers();
-    const worker = queue.process((running) => {
-      running.progress(1);
-      resolve([running.data, running.isLastAttempt]);
-      return "ignored";
-    });
-    assertEquals(await promise, ["a", false]);
-    await worker.stop();
-    await failure(job.result(), "unsupported_version", "level 4");
-    await failure(queue.configure({ keepResultsMs: 1 }), "unsupported_version");
-    const { settings, counts } = await queue.describe();
-    await queue.configure(settings);
-    assert(settings.retries === 2 && settings.keepResultsMs === 0 && counts.completed === 1);
-  }, THIRD_LEVEL));
-
 Deno.test("a queue neither takes over nor deletes a group that reads another topic", () =>
   scenario(async ({ client }) => {
     await client.createTopic("orders");

@@ -14,7 +14,6 @@ const JOBS = { number: 1, topic: "jobs" };
 
 function worldWithResults(keepResultsMs = 3_600_000) {
   const world = new WorkWorld({ keepResultsMs });
-  world.level = JOB_RESULTS_LEVEL;
   world.createGroup();
   return world;
 }
@@ -121,7 +120,6 @@ Deno.test("one entry stores few results for many jobs, but keeps their ids and e
 
 Deno.test("the results of removed partitions leave the list, the snapshot and the size", () => {
   const world = new WorkWorld({ keepResultsMs: 3_600_000 }, 5);
-  world.level = JOB_RESULTS_LEVEL;
   world.createGroup();
   for (let at = 0; at < 20; at += 1) complete(world, 1 + at % 5, Math.floor(at / 5), `${at}`);
   const results = world.machine.results.of("g");

@@ -38,15 +38,3 @@ for (const [place, options] of Object.entries(PLACES)) {
     }));
 }
 
-Deno.test("an older server refuses the times of ends, and still serves since", () =>
-  scenario(
-    async ({ client }) => {
-      const queue = client.queue("q", { history: true });
-      await queue.add(1);
-      await failure(queue.search({ endedSince: 1 }), "unsupported_version");
-      const { jobs, omissions } = await queue.search({ since: 1 });
-      assertEquals([jobs.length, omissions], [1, []]);
-    },
-    FIFTH_LEVEL,
-    { managers: 1, brokers: 1 },
-  ));

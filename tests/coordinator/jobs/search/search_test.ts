@@ -422,10 +422,6 @@ Deno.test("invalid searches and older clusters get clear refusals", async () => 
       await failure(queue.search(options), "invalid_argument");
     }
   });
-  await scenario(async ({ client }) => {
-    await client.queue("q").add(1);
-    await failure(client.searchJobs(), "unsupported_version", "search for jobs");
-  }, FOURTH_LEVEL);
 });
 
 Deno.test("a list has the job that was just added, although its partition stalls for over a second", () =>

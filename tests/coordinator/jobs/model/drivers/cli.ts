@@ -138,7 +138,7 @@ export class CliDriver implements Driver {
     return {
       "the partitions of group describe": { ...released, lost: sum("lost") },
       "group dead": { uncopied: dead.reduce((total, { from, to }) => total + to - from, 0) },
-      ...this.context.hasThirdLevel() && { "group describe": countsIn(counts) },
+      "group describe": countsIn(counts),
     };
   }
 

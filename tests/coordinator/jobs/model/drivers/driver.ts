@@ -42,9 +42,7 @@ export interface DriverContext {
   readonly names: Names;
   /** Returns the number of the topic's partition that has this Raft group id. */
   readonly partitionOf: (raftGroupId: string) => number;
-  /** Whether the cluster is at feature level 3. Otherwise drivers use only the released calls. */
-  readonly hasThirdLevel: () => boolean;
-  /** Whether an HTTP worker offers an identity, which the cluster accepts from feature level 5 on. */
+  /** Whether an HTTP worker offers an identity. */
   readonly usesIdentity?: boolean;
 }
 
@@ -78,7 +76,7 @@ export interface WorkerOptions {
 
 export type SettingsChange = Partial<Omit<Settings, "hasDeadLetters" | "isQueue" | "ordered">>;
 
-/** The commands of feature level 3. Those that change jobs resolve with the number of jobs. */
+/** The commands of an operator. Those that change jobs resolve with the number of jobs. */
 export interface Operator {
   configure(change: SettingsChange): Promise<unknown>;
   setPaused(isPaused: boolean): Promise<unknown>;

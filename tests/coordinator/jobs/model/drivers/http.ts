@@ -44,9 +44,6 @@ export class HttpDriver implements Driver {
   }
 
   adaptJob(job: JobRequest): JobRequest {
-    if (!this.context.hasThirdLevel()) {
-      return { ...job, key: null, delayMs: 0, ttlMs: null, priority: "normal" };
-    }
     return {
       ...job,
       delayMs: wholeSeconds(job.delayMs),
@@ -94,7 +91,7 @@ export class HttpDriver implements Driver {
 
   async send(job: JobRequest): Promise<Sent> {
     try {
-      return await (this.context.hasThirdLevel() ? this.enqueue(job) : this.produce(job));
+      return await this.enqueue(job);
     } catch (thrown) {
       if (thrown instanceof Refusal) return REFUSED;
       throw thrown;
@@ -115,20 +112,6 @@ export class HttpDriver implements Driver {
       },
     );
     return { result: duplicate && id !== null ? "duplicate" : "stored", address };
-  }
-
-  private async produce(job: JobRequest): Promise<Sent> {
-    const { producer_id } = await this.repeat("POST /producer/register", {
-      topic: this.context.names.topic,
-    });
-    const fields = {
-      topic: this.context.names.topic,
-      producer_id,
-      message: bodyOf(job),
-      request_id: job.name,
-    };
-    const { partition, offset } = await this.repeat("POST /producer/produce", fields);
-    return stored(this.context.names, partition, offset);
   }
 
   async work(options: WorkerOptions, handle: Handler): Promise<void> {
@@ -189,13 +172,12 @@ export class HttpDriver implements Driver {
           job,
           result: value,
           ...delayMs !== undefined && { pause_seconds: delayMs / 1_000 },
-          ...error !== undefined && this.context.hasThirdLevel() && { error: { message: error } },
+          ...error !== undefined && { error: { message: error } },
         }).then(() => "accepted" as const, unlessRefused("refused" as const)),
     } satisfies LeasedJob;
   }
 
   async counts(): Promise<Record<string, Counts>> {
-    if (!this.context.hasThirdLevel()) return {};
     const of = ({ counts }: Fields) =>
       countsIn({ ...counts, failedAttempts: counts.failed_attempts });
     const { groups } = await this.call("GET /groups");

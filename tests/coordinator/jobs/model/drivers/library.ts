@@ -45,7 +45,7 @@ export class LibraryDriver implements Driver {
 
   async send(job: JobRequest): Promise<Sent> {
     try {
-      return await (this.context.hasThirdLevel() ? this.enqueue(job) : this.produce(job));
+      return await this.enqueue(job);
     } catch (thrown) {
       if (REFUSALS.includes(toTrilogError(thrown).code)) return REFUSED;
       throw thrown;
@@ -66,19 +66,6 @@ export class LibraryDriver implements Driver {
       },
     );
     return { result: duplicate ? "duplicate" : "stored", address };
-  }
-
-  private async produce(job: JobRequest): Promise<Sent> {
-    const producer = this.client.producer({ deliveryMs: 10_000 });
-    try {
-      const { partition, offset } = await producer.send(
-        this.context.names.topic,
-        messageOf(job, this.client),
-      );
-      return stored(this.context.names, partition, offset);
-    } finally {
-      await producer.stop();
-    }
   }
 
   /** Uses `process` if the worker runs one job at a time or three, and `work` otherwise. */
@@ -104,7 +91,6 @@ export class LibraryDriver implements Driver {
   }
 
   async counts(): Promise<Record<string, Counts>> {
-    if (!this.context.hasThirdLevel()) return {};
     const jobs = this.client.jobs(this.context.names.group);
     const groups = await this.client.jobGroups();
     return {

@@ -215,8 +215,6 @@ export class History {
   readonly pauses: { delayMs: number; driver: string; isRefused: boolean }[] = [];
   /** The times from which an id may be accepted again, for example because partitions were added. */
   readonly idResetsMs: number[] = [];
-  /** The time from which the cluster is at feature level 3. */
-  thirdLevelMs = Infinity;
   /** Whether the group's stored counters cover exactly the jobs of this history. */
   ownsCounters = true;
   endMs = Infinity;

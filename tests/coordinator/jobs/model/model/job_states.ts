@@ -6,7 +6,7 @@
 
 import type { Action, Hazard, History, Interval, Job, Outcome, Run } from "./history.ts";
 
-/** `forgotten` is a dead job that was copied, which neither level 2 nor a queue keeps listed. */
+/** `forgotten` is a dead job that was copied, which a queue does not keep listed. */
 type Phase =
   | "absent"
   | "waiting"
@@ -126,7 +126,7 @@ export class Transitions {
     const { history } = this;
     const { fromMs, toMs, recoveredMs, attempts } = hazard;
     if (!hazard.isServerFault || history.settings.isQueue) return attempts;
-    if (fromMs <= history.thirdLevelMs || this.mayBeSuspectIn(hazard)) return attempts;
+    if (this.mayBeSuspectIn(hazard)) return attempts;
     // The server that such a worker is connected to takes jobs for it, and may die with them.
     const hasRelayedWorker = history.workers.some((worker) =>
       !LIBRARY_DRIVERS.includes(worker.driver) && worker.fromMs <= toMs && worker.toMs >= fromMs
@@ -229,7 +229,7 @@ export class Transitions {
     }
     const failed = {
       ...state,
-      error: since.fromMs > history.thirdLevelMs && outcome.error || null,
+      error: outcome.error || null,
     };
     return history.settingsDuring(since.fromMs, since.toMs).map((settings) => {
       const { retries, backoffMs, longestBackoffMs } = settings;
@@ -241,13 +241,13 @@ export class Transitions {
   }
 }
 
-/** Returns whether the previous run of the same job died with its worker, at feature level 3. */
+/** Returns whether the previous run of the same job died with its worker. */
 export function isSuspect(history: History, run: Run): boolean {
   // A queue cannot tell a receiver that died from one that let the visibility timeout end.
   if (history.settings.isQueue) return false;
   const { runs, actions } = run.job;
   const previous = runs[runs.indexOf(run) - 1];
-  if (previous?.outcome !== null || previous.fromMs < history.thirdLevelMs) return false;
+  if (previous?.outcome !== null) return false;
   // A lost delivery in between may have been released, and an operator's retry starts afresh.
   return !previous.isDoubtful && history.faultsDuring(previous.fromMs, run.fromMs).length === 0 &&
     !actions.some(({ fromMs, toMs }) => toMs > previous.fromMs && fromMs < run.fromMs);

@@ -109,7 +109,6 @@ function* boundedWait(history: History, lives: Lives): Generator<Violation> {
   const totalWeight = [...new Set(jobs.map(classOf))].reduce((sum, one) => sum + WEIGHTS[one], 0);
   const partitions = new Set(jobs.flatMap(({ address }) => address?.split("/")[1] ?? [])).size;
   for (const [job, { fromMs, toMs }] of waits(history, lives)) {
-    if (fromMs < history.thirdLevelMs) continue;
     const earlier = countBefore(runs, toMs) - countBefore(runs, fromMs);
     if (earlier <= PREFETCHED_JOBS) continue;
     const position = jobs.filter((other) =>

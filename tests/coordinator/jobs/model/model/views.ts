@@ -82,7 +82,7 @@ function lettersInTransit(
 function* counts(history: History, lives: Lives): Generator<Violation> {
   // The states of a job are unknown after its first violation.
   if (lives.values().some(({ violation }) => violation !== null)) return;
-  const hasCounters = history.ownsCounters && history.thirdLevelMs <= 0;
+  const hasCounters = history.ownsCounters;
   for (const audit of history.audits) {
     const expected = new Map<CountName, Bounds>();
     for (const [view, displayed] of audit.counts) {
@@ -126,7 +126,7 @@ function* deadLetters(history: History, lives: Lives): Generator<Violation> {
       }
       const wrong = letters.find(({ bytes, source, hasExpiry }) =>
         bytes !== job.bytes || source !== (job.address ?? source) ||
-        (hasExpiry && job.sent.fromMs > history.thirdLevelMs)
+        hasExpiry
       );
       if (wrong === undefined) continue;
       yield { rule: "dead letter", job, text: `${job.name} has ${JSON.stringify(wrong)}` };
@@ -138,7 +138,7 @@ function* deadLetters(history: History, lives: Lives): Generator<Violation> {
 function* retention(history: History, lives: Lives): Generator<Violation> {
   for (const audit of history.audits) {
     const oldMs = audit.fromMs - RETENTION_MS;
-    if (audit.retainedBytes.length === 0 || oldMs < history.thirdLevelMs) continue;
+    if (audit.retainedBytes.length === 0) continue;
     if (history.faultsDuring(oldMs, audit.toMs).length > 0) continue;
     const isNeeded = (state: State) =>
       isOpen(state) || state.phase === "dead" || state.since.toMs > oldMs;
