@@ -499,7 +499,7 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: "any-response-shortens-leases",
     file: "lib/coordinator/jobs/requests/responses.ts",
-    find: "sequence === 0 ? leased ?? [] : []",
+    find: "request.sequence === 0 ? request.leased ?? [] : []",
     put: "[...worker.jobs.values()]",
     breaks: "A job's lease expires earlier than the time that its worker was given.",
     killers: ["tests/coordinator/jobs/leases_test.ts"],
@@ -518,14 +518,6 @@ export const queueMutants: readonly Mutant[] = [
     find: "isRunElsewhere ? null :",
     put: "false ? null :",
     breaks: "The next job of a key starts while the previous one runs.",
-    killers: ["tests/coordinator/jobs/leases_test.ts"],
-  },
-  {
-    name: "running-job-loses-its-key",
-    file: "lib/coordinator/jobs/compat/ready_jobs.ts",
-    find: `this.keys!.enterDelivered(offset, key, "running")`,
-    put: "this.keys!.enter(offset, key)",
-    breaks: "After a failover, a revived job runs concurrently with a later job of its key.",
     killers: ["tests/coordinator/jobs/leases_test.ts"],
   },
   {
@@ -560,15 +552,6 @@ export const queueMutants: readonly Mutant[] = [
     put: "false",
     breaks: "Two processes with one instance id both own a partition.",
     killers: ["tests/gateways/kafka/groups/heartbeats_test.ts"],
-  },
-  {
-    name: "keys-forgotten-by-a-new-leader",
-    file: "lib/coordinator/jobs/compat/ready_jobs.ts",
-    find: "this.keysRecoveredTo = ordered ? table.first : this.keyRecoveryEnd;",
-    put: "this.keysRecoveredTo = this.keyRecoveryEnd;",
-    breaks:
-      "At feature level 2, after a change of leader a job overtakes an earlier one of its key.",
-    killers: ["tests/coordinator/jobs/coordinator_test.ts"],
   },
   {
     name: "answer-released-before-it-is-written",

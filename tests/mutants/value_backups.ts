@@ -34,15 +34,6 @@ export const valueBackupMutants: readonly Mutant[] = [
     filter: "repeats its cut",
   },
   {
-    name: "older-backup-omits-large-values",
-    file: "lib/coordinator/workflows/service/step_backup_service.ts",
-    find: "if (records.every(({ references }) => references === null)) return;",
-    put: "return;",
-    breaks: "The command of an earlier release saves steps without their values.",
-    killers,
-    filter: "older formats",
-  },
-  {
     name: "outline-keeps-large-values",
     file: "lib/cli/backup/backup_file.ts",
     find: 'return kind !== "batch" && kind !== "value";',

@@ -32,9 +32,7 @@ export function rerunCopierFor(
   { producerOwners: { access }, topic }: ServedPartition,
   sender: Principal | null,
 ): RerunCopier | null {
-  return access !== null && addsOnlyCopies(access, sender, topic)
-    ? new RerunCopier(topic)
-    : null;
+  return access !== null && addsOnlyCopies(access, sender, topic) ? new RerunCopier(topic) : null;
 }
 
 export class RerunCopier {

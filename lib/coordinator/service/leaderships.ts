@@ -32,7 +32,6 @@ import type { Marks } from "../../base/marks.ts";
 import { TableLimits } from "./table_limits.ts";
 import type { MessageSource } from "../jobs/message_source.ts";
 import { valueTransport } from "../workflows/values/value_transport.ts";
-import { wasRaisedFromSecondLevel } from "../jobs/migrations/released_jobs.ts";
 
 export interface CoordinatorServiceOptions {
   readonly clock: Clock;
@@ -217,7 +216,6 @@ export class Leaderships {
       scanBudget: this.scanBudget,
       afterRound: this.options.afterRound,
       observeRounds: this.options.observeRounds,
-      wasRaisedFromSecondLevel: wasRaisedFromSecondLevel(replica),
       barrier: () => replica.mayReadLocally ? Promise.resolve() : replica.readBarrier(),
       valueRoomBytes: () => roomForResults(coordinatorPartition),
       backdatedCommands: (step) => backdatedCommands(replica, step),

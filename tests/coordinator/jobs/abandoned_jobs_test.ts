@@ -1,7 +1,6 @@
 /** These tests check what happens to a job during which a `for await` loop is left. */
 
 import { assertEquals } from "@std/assert";
-import { SECOND_LEVEL } from "../../../lib/base/stored_levels.ts";
 import type { Job } from "../../../lib/client/workers/job.ts";
 import { HandlerWorld } from "./handler_world.ts";
 
@@ -42,4 +41,3 @@ Deno.test("a job that has an outcome is not abandoned when its loop is left", as
   })());
   assertEquals(world.table().at(0)?.isSuspect, false);
 });
-

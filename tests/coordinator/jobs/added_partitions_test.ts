@@ -4,7 +4,6 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { SECOND_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { ask, filled, TAKE, type WorkWorld } from "./work_world.ts";
 
 /** A request as a share consumer makes it. */

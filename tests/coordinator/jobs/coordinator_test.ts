@@ -6,7 +6,6 @@
 import { assert, assertEquals } from "@std/assert";
 import { equalBytes } from "../../../lib/base/encoding/bytes.ts";
 import { sleep } from "../../../lib/base/time/clock.ts";
-import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { toTrilogError } from "../../../lib/base/errors.ts";
 import { DEFAULT_WORK_SETTINGS } from "../../../lib/coordinator/jobs/work_rules.ts";
@@ -226,4 +225,3 @@ Deno.test("every job is finished, none has two workers, whoever dies", async () 
 Deno.test("jobs of a key are done in order, whoever dies", async () => {
   for (let seed = 1; seed <= 6; seed += 1) await runWithFailures(seed, true);
 });
-

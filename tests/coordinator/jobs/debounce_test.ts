@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { sleep } from "../../../lib/base/time/clock.ts";
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
-import { FOURTH_LEVEL, SIXTH_LEVEL } from "../../../lib/base/stored_levels.ts";
+import { FOURTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { KeyLocks } from "../../../lib/coordinator/jobs/dispatch/key_locks.ts";
 import { maySupersede } from "../../../lib/coordinator/jobs/superseding.ts";
 import { decodeChanges, encodeChanges } from "../../../lib/coordinator/jobs/table/changes.ts";
@@ -12,7 +12,6 @@ import { alterTopicMethod, jobCountsMethod, jobStatusMethod } from "../../../lib
 import { resultFields, statusFields } from "../../../lib/gateways/http/routes/job_fields.ts";
 import { resultLines, statusObject } from "../../../lib/cli/job/job_view.ts";
 import { callCoordinatorOf } from "../../../lib/client/connection/coordinators.ts";
-import { levelMethod } from "../../../lib/manager/cluster_level.ts";
 import { World } from "../../support/backup_world.ts";
 import { failure, scenario } from "./results/scenario.ts";
 import { ask, filled, TAKE } from "./work_world.ts";
@@ -23,8 +22,8 @@ const ONCE_MORE = { quietMs: 0, longestMs: 60_000 };
 const edits = (count: number, key = "doc") =>
   Array.from({ length: count }, (_, data) => ({ data, key }));
 
-async function onOneServer(test, level = HIGHEST_LEVEL) {
-  const world = await World.start(1, { managers: 1, brokers: 1 }, level);
+async function onOneServer(test) {
+  const world = await World.start(1, { managers: 1, brokers: 1 });
   const { client } = world;
   await world.settle(test({ world, client, wait: (ms) => sleep(client.clock, ms) }));
 }

@@ -2,7 +2,6 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { sleep } from "../../../lib/base/time/clock.ts";
-import { EARLY_DELIVERY_LEVEL } from "../../../lib/base/stored_levels.ts";
 import {
   CONFIRMATION_LIFETIME_MS,
   HOLD_MS,

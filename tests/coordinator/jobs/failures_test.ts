@@ -2,7 +2,6 @@
 
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { textOf, utf8 } from "../../../lib/base/encoding/bytes.ts";
-import { SECOND_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { BatchBuilder } from "../../../lib/protocol/batch/batch_writer.ts";
 import { GroupMachine } from "../../../lib/coordinator/machine.ts";
@@ -222,16 +221,16 @@ Deno.test("failures: a dead-lettered job stays listed for its time, also after a
 });
 
 Deno.test("failures: a job that is retried while its letter is sent runs again", async () => {
-    const world = filled(1, { deadLetters: "dead" });
-    world.refuses = () => {
-      void world.leader.resolveDead("g", "revive");
-      return false;
-    };
-    // The letter is acknowledged only after the retry has been committed.
-    world.deadLetterMs = 20;
-    await ask(world, "a", { results: [resultOf((await ask(world, "a", TAKE))[0], "reject")] });
-    await world.run(500);
-    assertEquals([world.deadLetterOffsets, (await ask(world, "b", TAKE)).length], [[0], 1]);
+  const world = filled(1, { deadLetters: "dead" });
+  world.refuses = () => {
+    void world.leader.resolveDead("g", "revive");
+    return false;
+  };
+  // The letter is acknowledged only after the retry has been committed.
+  world.deadLetterMs = 20;
+  await ask(world, "a", { results: [resultOf((await ask(world, "a", TAKE))[0], "reject")] });
+  await world.run(500);
+  assertEquals([world.deadLetterOffsets, (await ask(world, "b", TAKE)).length], [[0], 1]);
 });
 
 Deno.test("failures: only the latest 100,000 dead-lettered jobs stay listed", async () => {

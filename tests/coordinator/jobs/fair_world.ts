@@ -1,7 +1,6 @@
 /** This module simulates a group with the setting `perKey`, whose invariants each round checks. */
 
 import { textOf } from "../../../lib/base/encoding/bytes.ts";
-import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { busiestKeys } from "../../../lib/coordinator/jobs/keys/key_list.ts";
 import type { WorkJob, WorkSettings } from "../../../lib/protocol/jobs/work.ts";
 import type { PerKeySetting } from "../../../lib/protocol/jobs/work_features.ts";

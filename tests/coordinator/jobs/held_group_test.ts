@@ -1,7 +1,6 @@
 /** These tests send commands to a group with early delivery just as its coordinator fails over. */
 
 import { assertEquals } from "@std/assert";
-import { EARLY_DELIVERY_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { namesOf } from "./model/drivers/driver.ts";
 import { JobCluster } from "./model/job_cluster.ts";
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";

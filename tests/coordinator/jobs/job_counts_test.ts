@@ -1,12 +1,8 @@
 /** These tests check the counts of jobs in a cluster on virtual time, across crashes. */
 
-import { assertEquals, assertRejects } from "@std/assert";
-import { TrilogError } from "../../../lib/base/errors.ts";
-import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
-import { SECOND_LEVEL } from "../../../lib/base/stored_levels.ts";
+import { assertEquals } from "@std/assert";
 import { callCoordinatorOf } from "../../../lib/client/connection/coordinators.ts";
 import { describeWork } from "../../../lib/client/jobs/work_groups.ts";
-import { levelMethod } from "../../../lib/manager/cluster_level.ts";
 import { jobCountsMethod } from "../../../lib/protocol/mod.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
@@ -53,4 +49,3 @@ Deno.test("the counts of a group without workers survive a crash of all servers"
   const released = lanes.map(({ next, waiting, open }) => [next, waiting, open]);
   assertEquals(released, [[1, 0, 4], [0, 0, 5]]);
 });
-

@@ -3,7 +3,6 @@
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { textOf } from "../../../lib/base/encoding/bytes.ts";
 import { sleep } from "../../../lib/base/time/clock.ts";
-import { SECOND_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { workLines } from "../../../lib/cli/group/work_view.ts";
 import { jobLines, jobRow, jobTable } from "../../../lib/cli/job/job_view.ts";
 import { type JobListOptions, PermanentError, TrilogError } from "../../../lib/client/mod.ts";

@@ -1,8 +1,7 @@
 /** These tests list, retry and cancel the jobs that have a key. */
 
-import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import { textOf, utf8 } from "../../../lib/base/encoding/bytes.ts";
-import { FOURTH_LEVEL } from "../../../lib/base/stored_levels.ts";
+import { assert, assertEquals, assertRejects } from "@std/assert";
+import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { PermanentError, TrilogError } from "../../../lib/client/mod.ts";
 import { listJobsByKey } from "../../../lib/coordinator/jobs/search/key_search.ts";
 import { World } from "../../support/backup_world.ts";

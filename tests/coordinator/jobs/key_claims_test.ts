@@ -5,7 +5,7 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { FOURTH_LEVEL, SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/stored_levels.ts";
+import { SECOND_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { applyAction } from "../../../lib/coordinator/jobs/job_actions.ts";
 import type { Outcome, WorkJob } from "../../../lib/protocol/jobs/work.ts";
@@ -223,18 +223,18 @@ async function withSecondLevelRelease(rival: "revived" | "delayed", delayMs: num
 }
 
 for (
-  const [rival, delayMs, sawRaise] of [
-    ["revived", 0, false],
-    ["revived", 5_000, false],
-    ["delayed", 0, true],
-    ["delayed", 5_000, false],
+  const [rival, delayMs] of [
+    ["revived", 0],
+    ["revived", 1],
+    ["revived", 5_000],
+    ["delayed", 1],
+    ["delayed", 5_000],
   ] as const
 ) {
   const name = `a job that level 2 released for ${delayMs} ms keeps its key from a ${rival} job`;
   Deno.test(`${name}, whenever the first leader after the raise fails`, async () => {
     for (let failsAfterMs = 0; failsAfterMs <= 400; failsAfterMs += 20) {
       const world = await withSecondLevelRelease(rival, delayMs);
-      world.wasRaisedFromSecondLevel = sawRaise;
       world.newLeader();
       await world.run(failsAfterMs);
       world.restart();
@@ -242,7 +242,6 @@ for (
       assert(world.table().recordsAllDeliveries);
       const flags = [0, 1, 2].map((offset) => world.table().at(offset)!.wasDelivered);
       assertEquals(flags, [false, true, false]);
-      world.wasRaisedFromSecondLevel = false;
       world.restart();
       assertEquals(await world.take(), [1]);
     }

@@ -2,7 +2,6 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { FOURTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { busiestKeys } from "../../../lib/coordinator/jobs/keys/key_list.ts";
 import { MAX_SAMPLED_JOBS } from "../../../lib/protocol/mod.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";

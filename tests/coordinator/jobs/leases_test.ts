@@ -4,7 +4,6 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { UNCHANGED_SETTINGS, type WorkJob } from "../../../lib/protocol/jobs/work.ts";
 import { findTables } from "../../verify/year/measurement.ts";
 import { ask, filled, offsetsOf, resultOf, TAKE, WorkWorld } from "./work_world.ts";
@@ -140,32 +139,32 @@ Deno.test("a late done finishes a job of an ordered group that no worker runs", 
 });
 
 Deno.test("after failover a running job keeps its key against an earlier job that was revived", async () => {
-    const world = twoOfOneKey();
-    const [dead] = await ask(world, "a", TAKE);
-    const [running] = await ask(world, "a", {
-      ...TAKE,
-      sequence: 2,
-      results: [resultOf(dead, "reject")],
-    });
-    await world.settle(world.leader.resolveDead("g", "revive"));
-    world.newLeader();
-    assertEquals(await ask(world, "b", TAKE), []);
-    await ask(world, "a", { results: [resultOf(running, "done")] });
-    assertEquals(offsetsOf(await ask(world, "b", { ...TAKE, sequence: 2 })), [0]);
+  const world = twoOfOneKey();
+  const [dead] = await ask(world, "a", TAKE);
+  const [running] = await ask(world, "a", {
+    ...TAKE,
+    sequence: 2,
+    results: [resultOf(dead, "reject")],
+  });
+  await world.settle(world.leader.resolveDead("g", "revive"));
+  world.newLeader();
+  assertEquals(await ask(world, "b", TAKE), []);
+  await ask(world, "a", { results: [resultOf(running, "done")] });
+  assertEquals(offsetsOf(await ask(world, "b", { ...TAKE, sequence: 2 })), [0]);
 });
 
 Deno.test("after failover a running job keeps its key although its message was removed", async () => {
-    const world = twoOfOneKey();
-    const [running] = await ask(world, "a", TAKE);
-    world.startOffset = 1;
-    world.newLeader();
-    assertEquals(await ask(world, "b", TAKE), []);
-    const next = await ask(world, "a", {
-      ...TAKE,
-      sequence: 2,
-      results: [resultOf(running, "done")],
-    });
-    assertEquals(offsetsOf(next), [1]);
+  const world = twoOfOneKey();
+  const [running] = await ask(world, "a", TAKE);
+  world.startOffset = 1;
+  world.newLeader();
+  assertEquals(await ask(world, "b", TAKE), []);
+  const next = await ask(world, "a", {
+    ...TAKE,
+    sequence: 2,
+    results: [resultOf(running, "done")],
+  });
+  assertEquals(offsetsOf(next), [1]);
 });
 
 Deno.test("a worker that leaves in the round in which its request is served gets no job", async () => {

@@ -1,7 +1,6 @@
 /** These tests check the jobs whose delivery a leader has committed, but may never have sent. */
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { LOST_DELIVERIES_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { findTables } from "../../verify/year/measurement.ts";
 import { ask, filled, offsetsOf, resultOf, TAKE } from "./work_world.ts";

@@ -1,7 +1,6 @@
 /** These tests check that planned changes of the coordinator give no rate a new allowance. */
 
 import { assert, assertEquals } from "@std/assert";
-import { FIFTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { coordinatorPartitionOf } from "../../../lib/client/connection/coordinators.ts";
 import { COORDINATOR_TOPIC } from "../../../lib/protocol/mod.ts";
 import { scenario } from "./results/scenario.ts";
@@ -84,4 +83,3 @@ Deno.test("of too many keys, those with jobs keep their counters", () =>
     undefined,
     { managers: 1 },
   ));
-

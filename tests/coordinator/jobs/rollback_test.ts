@@ -1,7 +1,6 @@
 /** These tests start the workers of one release of an application after those of another. */
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { THIRD_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { QUEUE_SETTINGS } from "../../../lib/client/queues/base_queue.ts";
 import { command as groupCommand } from "../../../cmd/group.ts";
 import { parseCommand, resolveCommand } from "../../../lib/terminal/parse.ts";

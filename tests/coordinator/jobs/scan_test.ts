@@ -1,7 +1,6 @@
 /** These tests check how a coordinator scans partitions, and the counts that result from that. */
 
 import { assert, assertEquals } from "@std/assert";
-import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/stored_levels.ts";
 import type { JobCounts } from "../../../lib/protocol/jobs/work.ts";
 import { filled, offsetsOf, TestWorker, WorkWorld } from "./work_world.ts";
 

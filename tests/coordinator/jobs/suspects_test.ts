@@ -1,7 +1,6 @@
 /** These tests check prefetched jobs, and the jobs whose leases have expired, called suspects. */
 
 import { assert, assertEquals } from "@std/assert";
-import { SECOND_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { filled, offsetsOf, TAKE, TestWorker, type WorkWorld } from "./work_world.ts";
 
 const LEASE_MS = 2_000;
@@ -99,4 +98,3 @@ Deno.test("a worker that only prefetches gets no suspect, and is told at once to
   const next = await world.settle(world.call("a", { ...TAKE, sequence: 3, immediate: 1 }));
   assertEquals([offsetsOf(next.jobs), next.mayPrefetch], [[0], true]);
 });
-

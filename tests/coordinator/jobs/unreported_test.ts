@@ -1,8 +1,6 @@
 /** These tests check which jobs lose an attempt when their deliveries end without a report. */
 
 import { assertEquals } from "@std/assert";
-import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
-import { FOURTH_LEVEL, SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { HandlerWorld } from "./handler_world.ts";
 import { ask, filled, offsetsOf, TAKE, TestWorker, type WorkWorld } from "./work_world.ts";
@@ -41,13 +39,13 @@ const WAYS_TO_LOSE_A_RESPONSE = {
 
 for (const [name, loseResponse] of Object.entries(WAYS_TO_LOSE_A_RESPONSE)) {
   Deno.test(`after ${name}, an unclaimed job loses an attempt only if it was a suspect`, async () => {
-      const world = worldOf(1);
-      await loseResponse(world, "a");
-      await world.run(LEASE_MS + 500);
-      assertEquals([statesOf(world, 1), (await world.counts()).failedAttempts], [["suspect 0"], 0]);
-      await loseResponse(world, "b");
-      await world.run(LEASE_MS + 500);
-      assertEquals(statesOf(world, 1), ["dead"]);
+    const world = worldOf(1);
+    await loseResponse(world, "a");
+    await world.run(LEASE_MS + 500);
+    assertEquals([statesOf(world, 1), (await world.counts()).failedAttempts], [["suspect 0"], 0]);
+    await loseResponse(world, "b");
+    await world.run(LEASE_MS + 500);
+    assertEquals(statesOf(world, 1), ["dead"]);
   });
 }
 
@@ -68,12 +66,12 @@ Deno.test("a timeout costs an attempt only if the job had nothing to wait for", 
     { request: { immediate: 0 }, states: ["suspect 0", "suspect 0", "suspect 0"] },
     { request: LIBRARY, states: ["suspect 0", "suspect 0", "suspect 0"] },
   ];
-    for (const { request, states } of cases) {
-      const world = worldOf(3, { timeoutMs: TIMEOUT_MS });
-      await new TestWorker(world, "blocked").take(3, request);
-      await world.run(TIMED_OUT_MS);
-      assertEquals(statesOf(world, 3), states);
-    }
+  for (const { request, states } of cases) {
+    const world = worldOf(3, { timeoutMs: TIMEOUT_MS });
+    await new TestWorker(world, "blocked").take(3, request);
+    await world.run(TIMED_OUT_MS);
+    assertEquals(statesOf(world, 3), states);
+  }
 });
 
 Deno.test("a job that blocks its workers dies after one more run, and the jobs behind it run first", async () => {

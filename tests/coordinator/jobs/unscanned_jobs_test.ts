@@ -1,7 +1,6 @@
 /** These tests list and change jobs by a filter while their group has not scanned all of them. */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { FOURTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { TrilogError } from "../../../lib/client/mod.ts";
 import { QueueMessages } from "../../../lib/coordinator/jobs/service/queue_messages.ts";
 import { RestWorld } from "../../gateways/http/rest_world.ts";
@@ -130,4 +129,3 @@ Deno.test("a change fails at an unavailable partition, after all jobs that it ca
     });
     assertEquals(await jobs.cancel({ state: "ready" }), 1);
   }));
-

@@ -5,7 +5,6 @@
 
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { sleep } from "../../../lib/base/time/clock.ts";
-import { THIRD_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { BatchRecord } from "../../../lib/protocol/batch/batch_reader.ts";
@@ -51,8 +50,6 @@ export class WorkWorld extends VirtualTime {
   term = 1;
   /** The feature level of the entries. */
   level: number = HIGHEST_LEVEL;
-  /** Whether the next leader has seen the log leave feature level 2. */
-  wasRaisedFromSecondLevel = false;
   /** The number in the ids of the topic's partitions. A recreated topic has a different one. */
   topicNumber = 1;
   leader: WorkGroupCoordinator;
@@ -120,7 +117,6 @@ export class WorkWorld extends VirtualTime {
       logTimeMs,
       backdatedCommands: () => [],
       time: new ClusterTime({ wallMs: logTimeMs, monotonicMs: logTimeMs }),
-      wasRaisedFromSecondLevel: this.wasRaisedFromSecondLevel,
       scanBudget: new ScanBudget(clock),
       valueHolds: new ValueHolds(),
       propose: async (command) => {

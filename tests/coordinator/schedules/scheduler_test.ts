@@ -7,7 +7,7 @@ import { assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { textOf, utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { sleep } from "../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { FOURTH_LEVEL, SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/stored_levels.ts";
+import { SECOND_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { ClusterTime } from "../../../lib/consensus/multiraft/time/cluster_time.ts";
 import { cronWarning } from "../../../lib/protocol/jobs/cron_warnings.ts";

@@ -2,9 +2,7 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { SECOND_LEVEL } from "../../../lib/base/stored_levels.ts";
 import type { ScheduleOptions } from "../../../lib/client/jobs/schedule_options.ts";
-import { levelOfBackup } from "../../../lib/cli/backup/backup_file.ts";
 import { World } from "../../support/backup_world.ts";
 import { coordinatorOf, deleteTopic, jobsIn, refusalOf } from "../../broker/job_ids/job_world.ts";
 

@@ -2,8 +2,6 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { SECOND_LEVEL } from "../../../lib/base/stored_levels.ts";
-import { World } from "../../support/backup_world.ts";
 import { bodiesOf, HOUR_MS, TestQueue } from "./queue_world.ts";
 
 async function refusal({ world }: TestQueue, call: Promise<unknown>): Promise<string> {
@@ -192,4 +190,3 @@ Deno.test("SQS queues: ten messages of the largest size arrive in several respon
   for (let left = 10; left > 0; left -= 1) seen.push(...await queue.bodies());
   assertEquals(seen.map(([digit]) => digit).join(""), "0123456789");
 });
-

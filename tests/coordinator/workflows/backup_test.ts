@@ -1,7 +1,6 @@
 /** These tests produce the orders of events that could break a backup or a restore of steps. */
 
 import { assertEquals, assertMatch, assertThrows } from "@std/assert";
-import { THIRD_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { BackupWriter, readBackup } from "../../../lib/cli/backup/backup_file.ts";
 import { checkRestorable } from "../../../lib/cli/backup/restore_plan.ts";
 import { abandonRestore } from "../../../lib/cli/backup/restore_resumable.ts";
@@ -284,14 +283,9 @@ Deno.test("a restored parent learns that its child is lost if that topic was del
 
 Deno.test("backups that would omit steps are refused, and so are pages that no job could have stored", async () => {
   const { world } = await withStalledAppends(false);
-  const name = { group: "parents", topic: "parents", partition: 0, from: 0, knowsSteps: false };
-  for (const method of [protocol.saveJobsMethod, protocol.saveSharePartitionMethod]) {
-    await failure(
-      callOf(world, method, { ...name, limit: 9 }),
-      "invalid_argument",
-      "have steps",
-    );
-  }
+  const name = { group: "parents", topic: "parents", partition: 0, from: 0 };
+  const jobsOnly = callOf(world, protocol.saveJobsMethod, { ...name, limit: 9 });
+  await failure(jobsOnly, "invalid_argument", "have steps");
   await callOf(world, protocol.saveJobsMethod, { ...name, limit: 1 });
   assertEquals((await world.settle(saveWork(world.client, "parents"))).sharePartitions.length, 1);
   const settingsOnly = await World.restored(await world.backUp({ withData: false }));

@@ -1,11 +1,9 @@
 /** These tests check that no backup turns the failure of a step into a success. */
 
 import { assertEquals } from "@std/assert";
-import { SIXTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { World } from "../../support/backup_world.ts";
 import { partsOf } from "../../../lib/cli/inspect/state.ts";
 import { PermanentError } from "../../../lib/client/mod.ts";
-import { failure } from "../jobs/results/scenario.ts";
 import { leaderOf } from "./backup_world.ts";
 
 function shop({ client }) {

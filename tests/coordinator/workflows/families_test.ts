@@ -1,10 +1,9 @@
 /** These tests check the order, the timeouts and the cancellation of children, and removed waits. */
 
 import { assert, assertEquals } from "@std/assert";
-import { FOURTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { resetWork } from "../../../lib/client/jobs/work_groups.ts";
 import { WAKE_SIGNAL } from "../../../lib/protocol/mod.ts";
-import { failure, scenario } from "../jobs/results/scenario.ts";
+import { scenario } from "../jobs/results/scenario.ts";
 import { untilState } from "./observations.ts";
 
 const DAY_MS = 86_400_000;

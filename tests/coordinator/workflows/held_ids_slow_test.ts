@@ -1,7 +1,6 @@
 /** These tests check that the id of a workflow's job lasts until the job and its reruns have finished. */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { SIXTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { sleep } from "../../../lib/base/time/clock.ts";
 import { encodeCommand } from "../../../lib/partition/commands.ts";
 import { heldExpiry, IdTable, keyOf } from "../../../lib/partition/id_table.ts";

@@ -1,7 +1,6 @@
 /** These tests check that large values are stored once, replayed whole, and deleted with their job. */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { EIGHTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { Client } from "../../../lib/client/client.ts";
 import { replayJobs } from "../../../lib/client/testing/mod.ts";
 import { encodeCommand } from "../../../lib/partition/commands.ts";

@@ -1,13 +1,12 @@
 /** These tests check that a job consumes, refuses or reports each signal. */
 
-import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { EIGHTH_LEVEL } from "../../../lib/base/stored_levels.ts";
+import { assertEquals, assertStringIncludes } from "@std/assert";
 import { partsOf } from "../../../lib/cli/inspect/state.ts";
 import { historyLines, historyObject } from "../../../lib/cli/job/job_history.ts";
 import { PermanentError } from "../../../lib/client/mod.ts";
 import { readJobHistory } from "../../../lib/client/search/job_history.ts";
 import { ONE_SERVER, World } from "../../support/backup_world.ts";
-import { failure, scenario } from "../jobs/results/scenario.ts";
+import { failure } from "../jobs/results/scenario.ts";
 import { leaderOf } from "./backup_world.ts";
 import { QUIET, releaseScenario } from "./releases.ts";
 

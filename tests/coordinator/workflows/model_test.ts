@@ -5,7 +5,6 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { HIGHEST_LEVEL, SERVED_LEVEL } from "../../../lib/base/levels.ts";
-import { THIRD_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { MICROTASK_TURNS } from "../../../lib/verify/sim/deployment/deployment.ts";
 import { servers } from "../../../lib/verify/sim/mix/cluster_plan.ts";

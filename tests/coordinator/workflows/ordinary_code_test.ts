@@ -1,7 +1,6 @@
 /** These tests check the parts of handlers that `generated/` does not write, with a real coordinator. */
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { FOURTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { runJob } from "../../../lib/client/testing/mod.ts";
 import { Client } from "../../../lib/client/mod.ts";
 import { failure, scenario, smallScenario } from "../jobs/results/scenario.ts";

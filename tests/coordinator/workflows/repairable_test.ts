@@ -1,11 +1,10 @@
 /** These tests check parents that wait for their dead children. */
 
-import { assertEquals, assertMatch } from "@std/assert";
-import { FIFTH_LEVEL } from "../../../lib/base/stored_levels.ts";
+import { assertEquals } from "@std/assert";
 import { CHILD_CHECK_MS } from "../../../lib/coordinator/workflows/child_checks.ts";
 import { runJob } from "../../../lib/client/testing/run_job.ts";
 import { World } from "../../support/backup_world.ts";
-import { failure, scenario, smallScenario } from "../jobs/results/scenario.ts";
+import { failure, smallScenario } from "../jobs/results/scenario.ts";
 
 const QUIET = { onError() {} };
 
@@ -87,4 +86,3 @@ Deno.test("without a server, a dead repairable child suspends its parent until a
   assertEquals((await run({ timeoutMs: 1 })).result, "cancelled: down");
   assertEquals((await run({ repairable: false })).result, "dead: down");
 });
-

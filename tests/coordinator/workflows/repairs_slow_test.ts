@@ -1,10 +1,8 @@
 /** These tests check that retries, reruns and cancellations repair jobs without doing their work twice. */
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { SIXTH_LEVEL } from "../../../lib/base/stored_levels.ts";
-import { ONE_SERVER } from "../../support/backup_world.ts";
 import { run } from "../jobs/results/command_line.ts";
-import { failure, scenario, smallScenario } from "../jobs/results/scenario.ts";
+import { failure, smallScenario } from "../jobs/results/scenario.ts";
 
 const DEAD = { state: "dead" };
 const QUIET = { onError() {} };

@@ -2,14 +2,12 @@
 
 import { assertEquals, assertNotEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
-import { FIFTH_LEVEL, FOURTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { idempotencyKeyOf } from "../../../lib/protocol/jobs/idempotency_key.ts";
 import { asDelivered, sentOriginOf, withOrigins } from "../../../lib/protocol/jobs/sent_origin.ts";
 import { bytesOfSent, childHeaderIn, MAX_SENT_BYTES } from "../../../lib/protocol/mod.ts";
-import { hasSources, LEVEL_4_RELEASE, sourcesOf } from "../../releases/builds.ts";
 import { World } from "../../support/backup_world.ts";
 import { RestWorld, SEND, WORK } from "../../gateways/http/rest_world.ts";
-import { scenario, smallScenario } from "../jobs/results/scenario.ts";
+import { smallScenario } from "../jobs/results/scenario.ts";
 
 const SMALL = { managers: 1, brokers: 1 };
 const MESSAGE = { topic: "bills", key: null, value: utf8("1"), headers: [], childGroup: null };
@@ -190,10 +188,10 @@ async function keysInQueue({ client, cluster }: World, otherJobs: number) {
 }
 
 Deno.test("a job that is sent to a queue object keeps its key after a restore", async () => {
-    const world = await World.start(1, SMALL);
-    await world.settle(world.client.queue("imports", { steps: true }).add(1));
-    const file = await world.backUp();
-    const before = await keysInQueue(world, 0);
-    const after = await keysInQueue(await World.restored(file), 1);
-    assertEquals(after.filter((key) => before.includes(key)).length, 8);
+  const world = await World.start(1, SMALL);
+  await world.settle(world.client.queue("imports", { steps: true }).add(1));
+  const file = await world.backUp();
+  const before = await keysInQueue(world, 0);
+  const after = await keysInQueue(await World.restored(file), 1);
+  assertEquals(after.filter((key) => before.includes(key)).length, 8);
 });

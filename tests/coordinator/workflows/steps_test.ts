@@ -1,7 +1,6 @@
 /** These tests check steps, cursors, sleeps and signals through the queue object. */
 
-import { assert, assertEquals, assertMatch } from "@std/assert";
-import { THIRD_LEVEL } from "../../../lib/base/stored_levels.ts";
+import { assert, assertEquals } from "@std/assert";
 import { callCoordinatorOf } from "../../../lib/client/connection/coordinators.ts";
 import { UNCHANGED_SETTINGS, workMethod } from "../../../lib/protocol/mod.ts";
 import { failure, scenario } from "../jobs/results/scenario.ts";

@@ -1,7 +1,6 @@
 /** These tests check what the servers store and decide about the steps of a workflow, through HTTP. */
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { SIXTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { RestWorld, SEND, WORK } from "../../gateways/http/rest_world.ts";
 
 const GROUP = "/groups/senders";
@@ -129,4 +128,3 @@ Deno.test("only the permanent failure of a child reaches its parent before a rep
     const { steps: [{ value }] } = await take();
     assertEquals(value.map(({ state }) => state), ["dead", "done", "done", "done"]);
   }));
-

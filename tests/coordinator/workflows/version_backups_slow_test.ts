@@ -1,7 +1,6 @@
 /** These tests check that a backup keeps what jobs carry across releases and restarts. */
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { SEVENTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { partsOf } from "../../../lib/cli/inspect/state.ts";
 import { PermanentError } from "../../../lib/client/mod.ts";
 import { ONE_SERVER, World } from "../../support/backup_world.ts";
@@ -156,4 +155,3 @@ Deno.test("a restore keeps holds, clean-ups and pending cancellations, and sends
   const removed = [...first.removed, ...bad.removed, ...after.removed].map(([data]) => data);
   assertEquals(removed.sort(), ids.sort());
 });
-

@@ -1,11 +1,9 @@
 /** These tests deploy releases of a workflow while its jobs are unfinished. */
 
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
-import { SEVENTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { PermanentError } from "../../../lib/client/mod.ts";
 import { ReplayError, replayJobs } from "../../../lib/client/testing/mod.ts";
-import { failure, scenario } from "../jobs/results/scenario.ts";
-import { QUIET, releaseScenario } from "./releases.ts";
+import { releaseScenario } from "./releases.ts";
 
 const around = (steps, before, after) => async (job) => {
   await steps(job, ...before);
@@ -211,4 +209,3 @@ Deno.test("a replay warns once about each stored step that is waived and not cal
       /stored step .?refund.*job\.waive.*\n.*stored wait .?go.*job\.waive/,
     );
   }));
-

@@ -2,9 +2,8 @@
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { assertEquals, assertMatch, assertThrows } from "@std/assert";
-import { SIXTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { PermanentError, StepError } from "../../../lib/client/mod.ts";
-import { failure, scenario, schema, smallScenario } from "../jobs/results/scenario.ts";
+import { schema, smallScenario } from "../jobs/results/scenario.ts";
 
 const HOUR_MS = 3_600_000;
 const QUICK = { retries: 2, backoffMs: 10 };

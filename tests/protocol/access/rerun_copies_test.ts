@@ -2,10 +2,8 @@
 
 import { assertEquals, assertThrows } from "@std/assert";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
-import { SIXTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { MIN_ITERATIONS } from "../../../lib/consensus/net/handshake/credentials.ts";
 import { verifiersOf } from "../../../lib/consensus/net/handshake/scram.ts";
-import { addsOnlyCopies } from "../../../lib/protocol/access/rerun_permission.ts";
 import { recordsOf, validateBatch } from "../../../lib/protocol/batch/batch_reader.ts";
 import { BatchBuilder } from "../../../lib/protocol/batch/batch_writer.ts";
 import { CorruptBatchError } from "../../../lib/protocol/batch/varint.ts";
@@ -181,4 +179,3 @@ Deno.test("a copy differs from its batch only in the names of the reserving head
     assertThrows(() => copier.convert(batch), CorruptBatchError);
   }
 });
-

@@ -4,7 +4,7 @@
  * to its key if it is running, invisible, or waiting after a delivery.
  */
 
-import { trustsPastDueTimes } from "../migrations/released_jobs.ts";
+import { releaseTest } from "../migrations/released_jobs.ts";
 import { classesOf, classesOfQueues, type JobRange } from "../table/job_states.ts";
 import type { WorkTable } from "../table/work_table.ts";
 
@@ -32,14 +32,14 @@ export class KeyRecovery {
   private from = 0;
   private readonly blockedEnd: number;
   private readonly releasedEnd: number;
-  private readonly trustsPastDueTimes: boolean;
+  private readonly mayBeReleased: ReturnType<typeof releaseTest>;
 
-  constructor(private readonly table: WorkTable, wasRaisedFromSecondLevel: boolean) {
+  constructor(private readonly table: WorkTable, isDebounced: boolean) {
     let end = 0;
     for (const { to } of table.listIn(["blocked"])) end = to;
     this.blockedEnd = end;
     this.releasedEnd = table.recordsAllDeliveries ? 0 : table.touchedTo;
-    this.trustsPastDueTimes = trustsPastDueTimes(table, wasRaisedFromSecondLevel);
+    this.mayBeReleased = releaseTest(table, isDebounced);
   }
 
   get isComplete(): boolean {
@@ -81,7 +81,7 @@ export class KeyRecovery {
 
   private belongsTo(pass: RecoveryPass, jobs: JobRange, nowMs: number): boolean {
     const isBlocked = jobs.state === "blocked";
-    if (pass === "released") return jobs.dueAtMs > (this.trustsPastDueTimes ? 0 : nowMs);
+    if (pass === "released") return this.mayBeReleased(jobs, nowMs);
     if (pass === "delivered") return !isBlocked || jobs.attempts > 0;
     return pass !== "undelivered" || isBlocked || jobs.dueAtMs <= nowMs;
   }

@@ -10,30 +10,27 @@ import { timeIn } from "../dispatch/job_headers.ts";
 import { classesOfQueues, type JobRange } from "../table/job_states.ts";
 import { NOT_BEFORE_HEADER } from "../../../protocol/jobs/work.ts";
 import type { WorkTable } from "../table/work_table.ts";
-import { SECOND_LEVEL } from "../../../base/stored_levels.ts";
 
 /** Rounding makes a due time later than its header by less than this. */
 const ROUNDING_MS = 1_024;
 
-/** Returns whether a replica has applied the entry that raised its log from feature level 2. */
-export function wasRaisedFromSecondLevel(
-  { raisedFromLevel }: { readonly raisedFromLevel: number | null },
-): boolean {
-  return raisedFromLevel === SECOND_LEVEL;
-}
+const SECOND_MS = 1_000;
 
 /**
- * Returns whether a due time in the past may stem from a release. The scan of later levels gives
- * such times to all jobs, so they count only in a table of level 2. `wasRaised` says that this
- * replica has seen the table leave that level. After a restart, a job without a due time still shows
- * it, because only level 2 stores such jobs: those that were revived or wait for their keys.
+ * Returns a test of whether the due time of waiting jobs may stem from a release. Any time in the
+ * future may. The scan of later levels gives past times to all jobs, but only whole seconds. Even
+ * those count if the table has a job without a due time, which only level 2 stores.
  *
- * A scanned job that is mistaken for a released one asks for its key early. That keeps the order
- * unless a blocked job is already waiting, and level 2 has no blocked jobs.
+ * A job that is mistaken for a released one asks for its key early, and cannot be superseded. Past
+ * times therefore never count beside blocked jobs or debouncing, neither of which level 2 has.
  */
-export function trustsPastDueTimes(table: WorkTable, wasRaised: boolean): boolean {
-  if (table.recordsAllDeliveries || table.count("blocked") > 0) return false;
-  return wasRaised || table.earliestMs(classesOfQueues("fresh")) === 0;
+export function releaseTest(
+  table: WorkTable,
+  isDebounced: boolean,
+): (jobs: JobRange, nowMs: number) => boolean {
+  if (isDebounced || table.count("blocked") > 0) return ({ dueAtMs }, nowMs) => dueAtMs > nowMs;
+  if (table.earliestMs(classesOfQueues("fresh")) === 0) return ({ dueAtMs }) => dueAtMs > 0;
+  return ({ dueAtMs }, nowMs) => dueAtMs > nowMs || dueAtMs % SECOND_MS !== 0;
 }
 
 /** Returns whether the due time of a job is clearly later than its header explains. */

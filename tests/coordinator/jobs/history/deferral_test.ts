@@ -1,7 +1,6 @@
 /** These tests check that a history defers its entries only while no reader could notice. */
 
 import { assert, assertEquals } from "@std/assert";
-import { EIGHTH_LEVEL } from "../../../../lib/base/stored_levels.ts";
 import { ONE_SERVER, World } from "../../../support/backup_world.ts";
 import { TrilogError } from "../../../../lib/base/errors.ts";
 import { deleteBefore } from "../../../../lib/broker/retention/retention.ts";
@@ -21,7 +20,7 @@ async function contentOf(client) {
 const complete = (count: number) => Array(count).fill("kept kept");
 
 /** `run` finishes jobs one after the other, and `uncopied` counts the results without an entry. */
-function deferring(test, level?: number, options = ONE_SERVER) {
+function deferring(test, options = ONE_SERVER) {
   return scenario(
     async (context) => {
       const { world, client, wait } = context;
@@ -41,7 +40,7 @@ function deferring(test, level?: number, options = ONE_SERVER) {
         );
       await test({ ...context, queue, worker, run, uncopied, historyLeader });
     },
-    level,
+    undefined,
     options,
   );
 }
@@ -100,7 +99,6 @@ Deno.test("a new leader of the history's partition fetches what its predecessor 
       assert(historyLeader() !== before && uncopied() === 4);
       assertEquals(await client.offset("q.history", 0, "latest"), 5);
     },
-    undefined,
     {},
   ));
 
@@ -219,7 +217,6 @@ Deno.test("a new retention time of a queue leaves the inputs of deferred entries
       assertEquals(await client.offset("q", 0, "earliest"), 5);
       assertEquals(await contentOf(client), complete(5));
     },
-    undefined,
     { ...ONE_SERVER, retentionEveryMs: 500 },
   ));
 
@@ -232,7 +229,6 @@ Deno.test("a disk that begins to refuse streams still takes the deferred entries
       assert(historyLeader().broker.servedReplica("q.history", 0).space.isShort());
       assertEquals(await contentOf(client), complete(5));
     },
-    undefined,
     { ...ONE_SERVER, segmentBytes: MIB / 4, journalBytes: 0, diskMarginBytes: 4 * MIB },
   ));
 
@@ -246,7 +242,6 @@ Deno.test("the checkpoint of a follower does not wait for the end of a deferral"
       await wait(500);
       assertEquals([uncopied(), replica.checkpoints.isUnfinished], [0, false]);
     },
-    undefined,
     {},
   ));
 

@@ -1,10 +1,9 @@
 /** These tests check what a rerun does with a dead original, and with the id of that job. */
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { FIFTH_LEVEL } from "../../../../lib/base/stored_levels.ts";
 import { rerunJobs } from "../../../../lib/client/rerun/bulk_rerun.ts";
 import { rerunJob } from "../../../../lib/client/rerun/rerun_job.ts";
-import { failure, scenario, smallScenario } from "../results/scenario.ts";
+import { failure, smallScenario } from "../results/scenario.ts";
 
 const DEAD = { state: "dead" };
 const listed = (groups) => groups.map(({ reason, addresses }) => `${reason} ${addresses}`).sort();
@@ -210,4 +209,3 @@ Deno.test("an original stays until its dead letter is written, and one in the hi
     assertEquals([added, ...listed(stillDead)], [2, "dead_letter q/0/1"]);
     assertEquals((await app.queue.rerun(DEAD)).added, 0);
   }));
-

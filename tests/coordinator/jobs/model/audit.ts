@@ -9,19 +9,18 @@ import type { Audit, Counts, DeadLetter, ListedJob } from "./model/history.ts";
 export interface AuditOptions {
   readonly cluster: JobCluster;
   readonly drivers: Readonly<Record<string, Driver>>;
-  readonly hasLists: boolean;
   readonly hasDeadLetters: boolean;
   /** The number of partitions whose retained bytes are measured. */
   readonly measuredPartitions: number;
 }
 
 export async function readAudit(options: AuditOptions): Promise<Audit> {
-  const { cluster, drivers, hasLists, hasDeadLetters, measuredPartitions } = options;
+  const { cluster, drivers, hasDeadLetters, measuredPartitions } = options;
   const fromMs = cluster.nowMs;
   const lists = new Map<string, ListedJob[]>();
   const counts = new Map<string, Counts>();
   for (const [name, driver] of Object.entries(drivers)) {
-    const list = hasLists ? await driver.operator?.list() : undefined;
+    const list = await driver.operator?.list();
     if (list !== undefined) lists.set(name, list);
     for (const view of Object.entries(await driver.counts())) counts.set(...view);
   }

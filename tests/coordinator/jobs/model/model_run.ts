@@ -4,7 +4,6 @@
  */
 
 import { HIGHEST_LEVEL } from "../../../../lib/base/levels.ts";
-import { JOB_RESULTS_LEVEL, THIRD_LEVEL } from "../../../../lib/base/stored_levels.ts";
 import type { Prng } from "../../../../lib/base/prng.ts";
 import { readAudit } from "./audit.ts";
 import {
@@ -119,7 +118,6 @@ export class ModelRun {
   get driverNames(): readonly DriverName[] {
     return this.cluster.names.isQueue ? QUEUE_DRIVER_NAMES : DRIVER_NAMES;
   }
-
 
   sleep(forMs: number): Promise<void> {
     return this.cluster.sleep(forMs);

@@ -4,7 +4,6 @@
  */
 
 import { HIGHEST_LEVEL, SERVED_LEVEL } from "../../../../lib/base/levels.ts";
-import { SECOND_LEVEL, THIRD_LEVEL } from "../../../../lib/base/stored_levels.ts";
 import { Prng } from "../../../../lib/base/prng.ts";
 import { type ModelRun, runModel, type Verdict } from "./model_run.ts";
 import { type Script, type Step, SUCCEED } from "./workers.ts";
@@ -46,7 +45,7 @@ export function runOrderedSeed(seed: number): Promise<Verdict> {
 
 async function step(run: ModelRun, random: Prng): Promise<void> {
   const jobs = [...run.history.jobs.values()].filter(({ address }) => address !== null);
-  if (jobs.length < 3 || !run.hasThirdLevel() || random.chance(0.4)) {
+  if (jobs.length < 3 || random.chance(0.4)) {
     const request = {
       key: random.pick(["a", "a", "a", "b"]),
       delayMs: random.pick([0, 0, 0, 2_500, LONG_MS]),

@@ -1,7 +1,6 @@
 /** This module derives a run of the model test from a seed. */
 
 import { HIGHEST_LEVEL, SERVED_LEVEL } from "../../../../lib/base/levels.ts";
-import { FOURTH_LEVEL, SECOND_LEVEL, THIRD_LEVEL } from "../../../../lib/base/stored_levels.ts";
 import { Prng } from "../../../../lib/base/prng.ts";
 import type { SettingsChange } from "./drivers/driver.ts";
 import { DRIVER_NAMES, type DriverName } from "./drivers/drivers.ts";

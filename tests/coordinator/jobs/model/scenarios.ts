@@ -3,7 +3,7 @@
  * about job queues. They assert nothing themselves, because the model judges them like any run.
  */
 
-import { HIGHEST_LEVEL } from "../../../../lib/base/levels.ts";
+import { HIGHEST_LEVEL, SERVED_LEVEL } from "../../../../lib/base/levels.ts";
 import { DRIVER_NAMES, type DriverName } from "./drivers/drivers.ts";
 import { lookUp, LOOKUP_DRIVERS } from "./lookups.ts";
 import type { JobRequest, Outcome } from "./model/history.ts";
@@ -279,7 +279,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   "a job that was put back keeps its key when the level rises": {
     drivers: ["library"],
     isSlow: true,
-    level: 2,
+    level: SERVED_LEVEL,
     settings: { ordered: true },
     async direct(run, driver) {
       await putBackFirstOfKey(run, driver);
@@ -293,7 +293,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   "a kill just after the level rises repeats no dead letter": {
     drivers: ["library"],
     isSlow: true,
-    level: 2,
+    level: SERVED_LEVEL,
     settings: { hasDeadLetters: true },
     async direct(run, driver) {
       let failing;

@@ -1,8 +1,6 @@
 /** These tests check that results and the ids of open jobs survive a restore and a lost server. */
 
-import { assert, assertEquals, assertMatch } from "@std/assert";
-import { THIRD_LEVEL } from "../../../../lib/base/stored_levels.ts";
-import { levelOfBackup } from "../../../../lib/cli/backup/backup_file.ts";
+import { assert, assertEquals } from "@std/assert";
 import { coordinatorPartitionOf } from "../../../../lib/client/connection/coordinators.ts";
 import { idPage, restoreResults } from "../../../../lib/coordinator/jobs/results/result_backups.ts";
 import { GroupResults } from "../../../../lib/coordinator/jobs/results/group_results.ts";

@@ -3,7 +3,6 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { assert, assertEquals, assertMatch, assertNotEquals, assertThrows } from "@std/assert";
 import { sleep } from "../../../../lib/base/time/clock.ts";
-import { THIRD_LEVEL } from "../../../../lib/base/stored_levels.ts";
 import { PermanentError, TrilogError } from "../../../../lib/client/mod.ts";
 import { beforeRequests } from "../../../support/backup_world.ts";
 import { SecuredCluster } from "../../../protocol/access/secured_cluster.ts";

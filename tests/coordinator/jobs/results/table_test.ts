@@ -2,7 +2,6 @@
 
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { concatBytes } from "../../../../lib/base/encoding/bytes.ts";
-import { JOB_RESULTS_LEVEL } from "../../../../lib/base/stored_levels.ts";
 import { requireKnownState } from "../../../../lib/broker/replicas/replica_start.ts";
 import { GroupMachine } from "../../../../lib/coordinator/machine.ts";
 import { JobChanges } from "../../../../lib/coordinator/jobs/table/changes.ts";

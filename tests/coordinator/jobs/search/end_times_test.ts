@@ -1,8 +1,7 @@
 /** These tests check searches by the time at which jobs have finished or died. */
 
 import { assertEquals, assertMatch } from "@std/assert";
-import { FIFTH_LEVEL } from "../../../../lib/base/stored_levels.ts";
-import { failure, scenario, smallScenario } from "../results/scenario.ts";
+import { failure, smallScenario } from "../results/scenario.ts";
 
 const PLACES = {
   "results": {},
@@ -37,4 +36,3 @@ for (const [place, options] of Object.entries(PLACES)) {
       await worker.stop();
     }));
 }
-

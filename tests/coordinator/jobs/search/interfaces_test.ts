@@ -38,23 +38,23 @@ Deno.test("the HTTP API returns pages of jobs, whose values are unchanged", () =
     assertEquals(await world.refusal("GET /jobs/search?group=none"), "404 no_such_group");
   }));
 
-  Deno.test("the dashboard ignores the spacing of JSON", () =>
-    RestWorld.run({ brokers: 1 }, async (world) => {
-      await world.ok("PUT /groups/senders", { topics: ["mail"], keep_results_seconds: 600 });
-      const inputs = { a: '{"order":42}', b: '{"order": 42}', c: '{"order": 43}' };
-      for (const [id, text] of Object.entries(inputs)) await world.ok(SEND, { id, text });
-      const idsOf = async (conditions) =>
-        (await world.ok("POST /jobs/search", conditions)).jobs.map(({ id }) => id).sort();
-      const exact = { text: '"order":42' };
-      const typed = conditionsOf(exact, []);
-      assertEquals([await idsOf(exact), await idsOf(typed)], [["a"], ["a", "b"]]);
-      for (const _ of Object.keys(inputs)) {
-        for (const { job } of await world.take()) await world.ok(`POST ${WORK}/done`, { job });
-      }
-      const rerun = "POST /groups/senders/rerun";
-      assertEquals(await world.refusal(rerun, { ignore_spacing: true }), "400 invalid_argument");
-      assertEquals((await world.ok(rerun, typed)).added, ["a", "b"].length);
-    }));
+Deno.test("the dashboard ignores the spacing of JSON", () =>
+  RestWorld.run({ brokers: 1 }, async (world) => {
+    await world.ok("PUT /groups/senders", { topics: ["mail"], keep_results_seconds: 600 });
+    const inputs = { a: '{"order":42}', b: '{"order": 42}', c: '{"order": 43}' };
+    for (const [id, text] of Object.entries(inputs)) await world.ok(SEND, { id, text });
+    const idsOf = async (conditions) =>
+      (await world.ok("POST /jobs/search", conditions)).jobs.map(({ id }) => id).sort();
+    const exact = { text: '"order":42' };
+    const typed = conditionsOf(exact, []);
+    assertEquals([await idsOf(exact), await idsOf(typed)], [["a"], ["a", "b"]]);
+    for (const _ of Object.keys(inputs)) {
+      for (const { job } of await world.take()) await world.ok(`POST ${WORK}/done`, { job });
+    }
+    const rerun = "POST /groups/senders/rerun";
+    assertEquals(await world.refusal(rerun, { ignore_spacing: true }), "400 invalid_argument");
+    assertEquals((await world.ok(rerun, typed)).added, ["a", "b"].length);
+  }));
 
 async function runSearch({ cluster: { deployment, program } }: World, ...words: string[]) {
   const { clock, random, sockets } = program;

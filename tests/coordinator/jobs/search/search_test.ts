@@ -2,7 +2,6 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { utf8 } from "../../../../lib/base/encoding/bytes.ts";
-import { FOURTH_LEVEL } from "../../../../lib/base/stored_levels.ts";
 import {
   callCoordinatorOf,
   coordinatorPartitionOf,

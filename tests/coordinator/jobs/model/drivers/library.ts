@@ -16,7 +16,6 @@ import {
   type Operator,
   REFUSED,
   type Sent,
-  stored,
   type Target,
   TICKS,
   WALL_START_MS,

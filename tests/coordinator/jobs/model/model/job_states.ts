@@ -181,7 +181,6 @@ export class Transitions {
 
   /** Returns the states that the job may reach by `nowMs` only because time passes. */
   afterWaiting(state: State, nowMs: number): State[] {
-    const { history, job: { sent, delayMs, ttlMs } } = this;
     const expiresMs = sent.fromMs + delayMs + (ttlMs ?? Infinity) - 1;
     const moved: State[] = !this.isUsedUp(state) || state.since.fromMs > nowMs ? [] : [
       { ...state, phase: "dead", since: { fromMs: state.since.fromMs, toMs: nowMs } },
@@ -190,10 +189,7 @@ export class Transitions {
     if (state.phase === "waiting" && expiresMs <= nowMs) {
       return [...moved, { ...state, phase: "expired", since: { fromMs: expiresMs, toMs: nowMs } }];
     }
-    if (moved.length > 0) return moved;
-    const isOldDeath = state.phase === "dead" && history.settings.hasDeadLetters &&
-      state.since.fromMs < history.thirdLevelMs;
-    return isOldDeath ? [{ ...state, phase: "forgotten" }] : [];
+    return moved;
   }
 
   /** A queue cannot tell a message that was put off from one that is being worked on. */
