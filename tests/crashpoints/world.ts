@@ -4,8 +4,7 @@
  * them.
  */
 
-import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
-import { FIRST_LEVEL } from "../../lib/base/stored_levels.ts";
+import { HIGHEST_LEVEL, SERVED_LEVEL } from "../../lib/base/levels.ts";
 import { assertEquals } from "@std/assert";
 import { textOf, utf8 } from "../../lib/base/encoding/bytes.ts";
 import { toTrilogError } from "../../lib/base/errors.ts";
@@ -127,7 +126,7 @@ export class CrashWorld implements DeploymentContext {
   readonly errors: DiskErrors;
   crashed = false;
   /** The highest feature level that a newly started process supports. */
-  maxLevel = FIRST_LEVEL;
+  maxLevel = SERVED_LEVEL;
   stage = "founding";
   private sent = 0;
   private failure: unknown = null;

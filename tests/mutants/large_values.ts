@@ -79,13 +79,6 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     killers: ["tests/coordinator/workflows/value_holds_test.ts"],
     filter: "failed entry",
   },
-  {
-    name: "older-worker-receives-large-values",
-    file: `${STEPS}/postponed_jobs.ts`,
-    find: "!worker.knowsLargeValues && hasLargeValues(record)",
-    put: "false",
-    breaks: "A worker of 0.9.0 receives a job with large values, and takes them for undefined.",
-  },
 ];
 
 export const largeValueMutants: readonly Mutant[] = FAULTS.map((fault) => ({

@@ -114,9 +114,7 @@ export interface SimOptions extends WorldOptions {
   readonly replacesMajority?: boolean;
   /** Whether the groups are raised to the highest feature level during the run. */
   readonly raisesLevel?: boolean;
-  /**
-   * Whether partitions are compacted by key. Their groups then start at the highest feature level.
-   */
+  /** Whether partitions are compacted by key. */
   readonly isCompacted?: boolean;
   /** The behaviour of the clients. The default is {@link DEFAULT_CLIENT_BEHAVIOR}. */
   readonly clientBehavior?: ClientBehavior;

@@ -22,7 +22,7 @@ const PROGRESS = ["acknowledged", "waits", "children", "signals"];
 
 /** Returns a plan without faults, in which a signal is sent every 100 ms. */
 function planAt(level: number) {
-  const cluster = { isUpgraded: level < HIGHEST_LEVEL, oldLevel: level, newLevel: HIGHEST_LEVEL };
+  const cluster = { isUpgraded: level < HIGHEST_LEVEL, newLevel: HIGHEST_LEVEL };
   const plan = drawPlan(SEED, { workloads: () => ["steps"], shape: () => servers(3), cluster });
   const [workload] = plan.workloads;
   const limits = { stepsPerJob: 1_000, stepBytesPerJob: Infinity, messagesPerStep: 1_000 };

@@ -4,6 +4,7 @@
  * manager role, a complete `Broker`, or both.
  */
 
+import { SERVED_LEVEL } from "../../../base/levels.ts";
 import { createLogger, type Logger, silentLogger } from "../../../base/logging/logger.ts";
 import { hexOf } from "../../../base/encoding/bytes.ts";
 import type { Packable } from "../../../base/encoding/msgpack.ts";
@@ -125,7 +126,7 @@ export abstract class Machine extends SimMachine {
     random: Prng,
   ) {
     super(name, world, world.options, random);
-    this.maxLevel = world.options.isUpgraded ? world.options.oldLevel : world.options.newLevel;
+    this.maxLevel = world.options.isUpgraded ? SERVED_LEVEL : world.options.newLevel;
     if (world.options.hasOracles) {
       this.disk.onWrite = (path, position) => this.auditJournal(path, position);
     }

@@ -1,7 +1,6 @@
 /** This module defines the options of a deployment, which is a simulated cluster of servers. */
 
 import { HIGHEST_LEVEL } from "../../../base/levels.ts";
-import { FIRST_LEVEL } from "../../../base/stored_levels.ts";
 import { Prng } from "../../../base/prng.ts";
 import type { LivenessSettings } from "../../../manager/liveness.ts";
 import type { ReplicaMoveSettings } from "../../../manager/replica_mover.ts";
@@ -65,10 +64,9 @@ export interface DeploymentOptions extends Omit<WorldOptions, "faultsMs" | "faul
     readonly budgets: readonly (number | null)[];
     readonly shares?: readonly ShareName[];
   } | undefined;
-  /** Whether the servers start with an old build and are upgraded during the run. */
+  /** Whether the servers start with a build for `SERVED_LEVEL`, and are upgraded during the run. */
   readonly isUpgraded: boolean;
-  /** The highest feature levels that the old and the new build support. */
-  readonly oldLevel: number;
+  /** The highest feature level that the servers support at the end of the run. */
   readonly newLevel: number;
   /** Whether separate brokers also serve the HTTP API. */
   readonly hasOtherClients: boolean;
@@ -119,7 +117,6 @@ export function deploymentOptionsOf(
     managerSegmentBytes: random.pick([512, 2_048, 65_536]),
     retentionEveryMs: random.pick([200, 2_000]),
     isUpgraded: false,
-    oldLevel: FIRST_LEVEL,
     newLevel: HIGHEST_LEVEL,
     hasOtherClients: false,
     hasOracles: true,

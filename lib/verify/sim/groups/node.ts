@@ -5,8 +5,7 @@
  */
 
 import { TrilogError } from "../../../base/errors.ts";
-import { HIGHEST_LEVEL } from "../../../base/levels.ts";
-import { FIRST_LEVEL } from "../../../base/stored_levels.ts";
+import { SERVED_LEVEL } from "../../../base/levels.ts";
 import { silentLogger } from "../../../base/logging/logger.ts";
 import type { Packable } from "../../../base/encoding/msgpack.ts";
 import type { Prng } from "../../../base/prng.ts";
@@ -57,8 +56,8 @@ export class SimNode extends SimMachine {
   host: Host | null = null;
   /** Whether the node's next process serves reads under leases. */
   leases: boolean;
-  /** The feature level to which groups that this node leads are raised at their next write. */
-  targetLevel = FIRST_LEVEL;
+  /** The feature level to which groups that this node leads are raised. */
+  targetLevel = SERVED_LEVEL;
   /** Whether a fault may have corrupted durable data. */
   damaged = false;
   /** The groups whose directory a fault has removed. The node must detect their loss. */
@@ -86,7 +85,6 @@ export class SimNode extends SimMachine {
     const { options } = world;
     super(`n${number + 1}`, world, options, random);
     this.leases = options.leases;
-    if (options.isCompacted === true) this.targetLevel = HIGHEST_LEVEL;
     this.address = `${this.name}:7000`;
     this.id = identityOf(number, this.incarnations);
     this.hostedGroups = new HostedGroups(this, options);

@@ -6,7 +6,6 @@
  */
 
 import type { BatchHeader } from "../../../protocol/batch/batch_header.ts";
-import type { CommandOf } from "../../../partition/commands.ts";
 import type { FetchResponse, Isolation, ProduceResponse } from "../../../protocol/mod.ts";
 import type { Index } from "../../../consensus/raft/types.ts";
 import { auditLog, type Sent } from "../../check/log_audit.ts";
@@ -32,26 +31,13 @@ interface FetchObservation {
   readonly response: FetchResponse;
 }
 
-/**
- * An answered request of a consumer group's member. The request is an offset commit or a claim.
- * With a claim, the member takes over the partition and fences the previous owner.
- */
-export interface OffsetObservation {
-  readonly command: CommandOf<"claim"> | CommandOf<"commit">;
-  /** The group's committed offset, as reported in the response. */
-  readonly offset: number | null;
-}
-
 /** The requests and responses of all clients for one partition. */
 export class PartitionObservations {
   readonly sent: TrackedMessage[] = [];
   readonly produceResponses: ProduceObservation[] = [];
   readonly fetches: FetchObservation[] = [];
-  readonly offsetResponses: OffsetObservation[] = [];
   /** The highest end offset that any client has seen. */
   highestSeenEndOffset = 0;
-  /** The latest generation of the consumer groups, counted as the managers count it. */
-  generation = 0;
   /**
    * Whether retention ran on a replica whose disk was full, in which case that replica may have
    * deleted messages on its own.
@@ -89,13 +75,6 @@ export function auditObservations(reference: QueueReference, observed: Partition
     );
   }
   for (const fetch of observed.fetches) auditFetch(reference, fetch, observed.diskFullStartOffset);
-  for (const { command, offset } of observed.offsetResponses) {
-    const expected = reference.expectedOffsetFor(command);
-    assertInvariant(
-      expected === offset,
-      `${JSON.stringify(command)} got ${offset} instead of ${expected}`,
-    );
-  }
 }
 
 function auditFetch(

@@ -1,7 +1,6 @@
 /**
  * This module implements a client of the simulated queue. It produces with the client library's
- * producer, fetches, claims partitions and commits offsets for consumer groups, and records the
- * responses. With a claim, a group member takes over a partition and fences the previous owner.
+ * producer, fetches them, and records the responses.
  */
 
 import { utf8 } from "../../../base/encoding/bytes.ts";
@@ -9,12 +8,9 @@ import { sleep } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import type { Prng } from "../../../base/prng.ts";
 import { readBatchHeader } from "../../../protocol/batch/batch_header.ts";
-import type { CommandOf } from "../../../partition/commands.ts";
 import type { PartitionAccess, PartitionRequest } from "../../../client/connection/access.ts";
 import { Producer } from "../../../client/producer/producer.ts";
 import {
-  claimMethod,
-  commitMethod,
   fetchMethod,
   type FetchResponse,
   type Isolation,
@@ -26,7 +22,7 @@ import { type Route, Routing } from "../../../client/connection/routing.ts";
 import { SimClock } from "../clock.ts";
 import { type ClientBehavior, DEFAULT_CLIENT_BEHAVIOR } from "../options.ts";
 import type { SimProcess } from "../process.ts";
-import type { OffsetObservation, PartitionObservations, TrackedMessage } from "./queue_audit.ts";
+import type { PartitionObservations, TrackedMessage } from "./queue_audit.ts";
 import { keyedMessage } from "./queue_compaction.ts";
 import type { ClusterAccess, SimClient } from "./system.ts";
 import { drawGroup, drawIfPossible } from "./workload.ts";
@@ -36,7 +32,6 @@ export const TOPIC = "events";
 
 /** The maximum number of messages that a client has in flight. */
 const MAX_IN_FLIGHT = 30;
-const CONSUMER_GROUPS = ["readers", "writers"];
 
 /** The client library's view of the simulated cluster, whose metadata never changes. */
 export class SimPartitionAccess implements PartitionAccess {
@@ -202,17 +197,16 @@ export class QueueClient implements SimClient {
     if (drawIfPossible(random, clientBehavior.forgetLeaderProbability)) {
       this.access.forgetLeader(group);
     }
-    const choice = random.next();
-    if (choice < 0.6) {
+    if (random.chance(0.65)) {
       const count = random.between(1, Math.max(4, clientBehavior.maxBurst));
       for (let at = 0; at < count && this.inFlight < MAX_IN_FLIGHT; at += 1) void this.send(group);
-    } else if (choice < 0.85) {
+    } else {
       const offset = random.between(
         Math.max(0, observed.highestSeenEndOffset - 20),
         observed.highestSeenEndOffset,
       );
       await this.fetch(group, offset, random.pick(["committed", "linearizable"]));
-    } else await this.consume(group, random.pick(CONSUMER_GROUPS));
+    }
   }
 
   private async prepare(): Promise<void> {
@@ -270,41 +264,6 @@ export class QueueClient implements SimClient {
     observed.fetches.push({ offset, isolation, endOffsetAtStart, appliedIndexAtEnd, response });
     observed.highestSeenEndOffset = Math.max(observed.highestSeenEndOffset, response.endOffset);
     return response;
-  }
-
-  /**
-   * Claims a partition for a consumer group and commits offsets, possibly after another member has
-   * claimed the same partition.
-   */
-  private async consume(group: number, consumerGroup: string): Promise<void> {
-    const observed = this.observations[group];
-    const generation = observed.generation += 1;
-    const member = this.process.name;
-    const claimant = { group: consumerGroup, generation, member };
-    // The reference model looks a command up by its JSON text, so the fields must be in the same
-    // order as in the command's codec. The field `born` identifies the incarnation of the consumer
-    // group.
-    const claim = { kind: "claim", group: consumerGroup, born: 0, generation, member } as const;
-    if (!await this.sendGroupCommand(group, claim)) return;
-    if (this.random.chance(0.3)) await sleep(this.access.clock, this.random.between(1, 50));
-    const from = this.random.between(0, observed.highestSeenEndOffset);
-    const to = Math.min(observed.highestSeenEndOffset, from + this.random.below(10));
-    for (let offset = from; offset <= to; offset += 1) {
-      if (!await this.sendGroupCommand(group, { kind: "commit", ...claimant, offset })) return;
-    }
-  }
-
-  private async sendGroupCommand(
-    group: number,
-    command: OffsetObservation["command"],
-  ): Promise<boolean> {
-    const { kind, ...request } = command;
-    const response = kind === "claim"
-      ? await this.attempt(group, claimMethod, request as CommandOf<"claim">)
-      : await this.attempt(group, commitMethod, request as CommandOf<"commit">);
-    if (response === null) return false;
-    this.observations[group].offsetResponses.push({ command, offset: response.offset });
-    return true;
   }
 
   /**

@@ -1,18 +1,16 @@
 /**
  * This module is the reference model of one simulated partition. It derives the expected results
- * from the log by the simplest possible rules. Accepted batches get the next offsets, duplicates
- * get the original response, and consumer groups are independent.
+ * from the log by the simplest possible rules. Accepted batches get the next offsets, and
+ * duplicates get the original response.
  *
  * The command `trim` applies retention, and must remove only the oldest messages. The command
  * `place` stores a compacted batch, which must omit only superseded messages. The command `stamp`
- * only advances the log's time. With `claim`, a group member takes over the partition and fences
- * the previous owner.
+ * only advances the log's time.
  */
 
 import type { Packable } from "../../../base/encoding/msgpack.ts";
 import { equalBytes } from "../../../base/encoding/bytes.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { COORDINATOR_LEVEL, FIRST_LEVEL } from "../../../base/stored_levels.ts";
 import { limits } from "../../../base/limits.ts";
 import {
   type BatchHeader,
@@ -23,7 +21,6 @@ import { recordsOf } from "../../../protocol/batch/batch_reader.ts";
 import {
   boundsResponse,
   decodeCommand,
-  groupResponse,
   isBatch,
   type PartitionCommand,
   produceResponse,
@@ -63,13 +60,6 @@ export interface StoredBatch {
   readonly timeMs: number;
 }
 
-interface GroupOwnership {
-  readonly generation: number;
-  readonly member: string;
-  readonly offset: number | null;
-  readonly hasCommitted: boolean;
-}
-
 /**
  * Returns whether a command was refused. That happens if a compaction has invalidated a trim since
  * the leader prepared the trim, or a trim has invalidated a compaction.
@@ -96,9 +86,6 @@ export class QueueReference {
   private readonly byName = new Map<string, StoredBatch>();
   private readonly nextSequences = new Map<number, number>();
   private readonly recentBatches = new Map<number, StoredBatch[]>();
-  private readonly ownershipByGroup = new Map<string, GroupOwnership>();
-  /** The expected responses to claims and offset commits. */
-  private readonly expectedOffsets = new Map<string, number | string | null>();
 
   constructor(private readonly group: string) {}
 
@@ -111,7 +98,7 @@ export class QueueReference {
    * one.
    */
   apply(applied: LoggedCommand<QueueCommand>): void {
-    const { index, level = FIRST_LEVEL, command, answer: response } = applied;
+    const { index, command, answer: response } = applied;
     switch (command.kind) {
       case "batch":
         return this.applyBatch(applied, command);
@@ -133,21 +120,6 @@ export class QueueReference {
           this.messages.applyCompactedBatch(command, applied, this.startAfter(index)),
         );
         return;
-      case "claim":
-      case "commit": {
-        if (level >= COORDINATOR_LEVEL) {
-          this.assertInvariant(
-            response === null,
-            `a partition stored the committed offset at index ${index}, which is the ` +
-              "coordinator's job",
-          );
-          return;
-        }
-        const expected = command.kind === "claim" ? this.claim(command) : this.commit(command);
-        this.expectedOffsets.set(nameOfCommand(command), expected);
-        this.expect(index, () => groupResponse.decode(response).offset, expected);
-        return;
-      }
       default:
         this.assertInvariant(
           false,
@@ -161,14 +133,6 @@ export class QueueReference {
    */
   batchOf(header: BatchHeader): StoredBatch | undefined {
     return this.byName.get(batchName(header));
-  }
-
-  /**
-   * Returns the expected response to a claim or an offset commit, which is an offset or an error
-   * code. Returns undefined if the command is not in the log.
-   */
-  expectedOffsetFor(command: QueueCommand): number | string | null | undefined {
-    return this.expectedOffsets.get(nameOfCommand(command));
   }
 
   /** Returns the end offset after the log was applied up to `index`. */
@@ -245,30 +209,6 @@ export class QueueReference {
     if (first !== undefined && this.recentBatches.get(producerId)?.includes(first)) {
       this.expect(index, decodeResponse, `${first.baseOffset} at ${first.timeMs} again`);
     } else this.expect(index, decodeResponse, "out_of_order_sequence");
-  }
-
-  private claim(command: Extract<QueueCommand, { kind: "claim" }>): number | null | "fenced" {
-    const { group, generation, member } = command;
-    const ownership = this.ownershipByGroup.get(group);
-    const isStale = ownership !== undefined && (generation < ownership.generation ||
-      (generation === ownership.generation && member !== ownership.member));
-    if (isStale) return "fenced";
-    const offset = ownership?.offset ?? null;
-    const hasCommitted = ownership?.generation === generation && ownership.hasCommitted;
-    this.ownershipByGroup.set(group, { generation, member, offset, hasCommitted });
-    return offset;
-  }
-
-  private commit(command: Extract<QueueCommand, { kind: "commit" }>): number | string {
-    const { group, generation, member, offset } = command;
-    const ownership = this.ownershipByGroup.get(group);
-    if (ownership?.generation !== generation || ownership.member !== member) return "fenced";
-    if (offset > this.endOffset) return "offset_out_of_range";
-    if (ownership.hasCommitted && ownership.offset !== null && offset < ownership.offset) {
-      return ownership.offset;
-    }
-    this.ownershipByGroup.set(group, { generation, member, offset, hasCommitted: true });
-    return offset;
   }
 
   /** Checks that the state machine's response, or its error code, equals `expected`. */

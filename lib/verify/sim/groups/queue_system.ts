@@ -1,23 +1,20 @@
 /**
  * This module simulates the queue's partitions as brokers serve them, including retention. There
- * are no managers, so every node has a replica of every partition.
+ * are no managers, so every node has a replica of every partition. Committed offsets are stored by
+ * coordinators, which only the mix has.
  */
 
 import type { Clock } from "../../../base/time/clock.ts";
 import { silentLogger } from "../../../base/logging/logger.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { FIRST_LEVEL } from "../../../base/stored_levels.ts";
 import type { Packable } from "../../../base/encoding/msgpack.ts";
 import type { Prng } from "../../../base/prng.ts";
-import { CoordinatorLink } from "../../../broker/links/coordinator_link.ts";
 import { BatchReader, FetchService } from "../../../broker/fetch/fetching.ts";
-import { claim, commit } from "../../../coordinator/consumer_groups/offset_service.ts";
 import { PartitionMachine } from "../../../partition/machine.ts";
-import { CommittedOffsets } from "../../../broker/links/committed_offsets.ts";
 import { produce } from "../../../broker/produce/producing.ts";
 import { dropTrimmed, Retention } from "../../../broker/retention/retention.ts";
 import { ServedPartition } from "../../../broker/served_partition.ts";
-import { claimMethod, commitMethod, fetchMethod, produceMethod } from "../../../protocol/mod.ts";
+import { fetchMethod, produceMethod } from "../../../protocol/mod.ts";
 import type { Method } from "../../../protocol/method.ts";
 import type { StateMachine } from "../../../consensus/multiraft/state_machine.ts";
 import { CommandRecorder } from "./command_watch.ts";
@@ -33,7 +30,6 @@ import {
 import { QueueClient, TOPIC } from "./queue_client.ts";
 import { COMPACTION } from "./queue_compaction.ts";
 import type * as system from "./system.ts";
-import { forwardedOffsets } from "../../../broker/compat/offset_forwarding.ts";
 
 /** The server-side and client-side records of one partition. */
 interface Partition {
@@ -110,7 +106,6 @@ export class QueueSystem implements system.System {
     return {
       acknowledged: sent.filter(({ outcome }) => outcome === "acknowledged").length,
       reads: observations.flatMap(({ fetches }) => fetches).length,
-      positions: observations.flatMap(({ offsetResponses }) => offsetResponses).length,
       trims: commands.filter(({ kind }) => kind === "trim").length,
       compactions: commands.filter((one) => one.kind === "place" && one.ended !== null).length,
       duplicates: responses.filter(({ response }) => response.duplicate).length,
@@ -229,10 +224,6 @@ function withCorruptionHandling(
 /** Returns the handler for the requests that a broker serves for one of its partitions. */
 function serve(partition: ServedPartition, fetchService: FetchService): system.RequestHandler {
   const neverAborted = new AbortController().signal;
-  const offsets = forwardedOffsets(
-    new CommittedOffsets(new CoordinatorLink(null, () => FIRST_LEVEL)),
-    partition,
-  );
   const on = <Request, Answer>(
     method: Method<Request, Answer>,
     run: (request: Request) => Promise<Answer>,
@@ -243,8 +234,6 @@ function serve(partition: ServedPartition, fetchService: FetchService): system.R
   const methods = new Map([
     on(produceMethod, (request) => produce(partition, request)),
     on(fetchMethod, (request) => fetchService.fetch(partition, request, () => neverAborted)),
-    on(claimMethod, (request) => claim(offsets, request)),
-    on(commitMethod, (request) => commit(offsets, request)),
   ]);
   return async (method, params) => {
     const run = methods.get(method);

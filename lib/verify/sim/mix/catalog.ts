@@ -46,7 +46,7 @@ import { workflows } from "./workloads/workflows/mod.ts";
 
 /**
  * They plan in this order. A workload that can use the topics of others therefore comes after them,
- * and one that can change the feature level or lower a limit comes first.
+ * and one that can lower a limit comes first.
  */
 export const WORKLOADS: readonly AnyWorkload[] = [
   versions,

@@ -1,7 +1,6 @@
 /** This module draws the servers of a run of the mix: their number, timing, sizes and levels. */
 
-import { HIGHEST_LEVEL } from "../../../base/levels.ts";
-import { COMBINED_SERVERS_LEVEL } from "../../../base/stored_levels.ts";
+import { HIGHEST_LEVEL, SERVED_LEVEL } from "../../../base/levels.ts";
 import type { Prng } from "../../../base/prng.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../../base/server_limits.ts";
 import { deploymentOptionsOf } from "../deployment/options.ts";
@@ -41,18 +40,14 @@ const SHAPES: readonly (readonly [Shape, number])[] = [
   [servers(5), 2],
 ];
 
-/** `minLevel` is the feature level that the workloads need from the start. */
-export function drawCluster(random: Prng, minLevel: number, given?: Shape): ClusterPlan {
+export function drawCluster(random: Prng, given?: Shape): ClusterPlan {
   const [shape] = weightedPick(random, SHAPES, ([, weight]) => weight);
-  // At the first level, a cluster with fewer than three servers has no topics.
-  const isSmall = ((given ?? shape).growth?.initialMembers ?? 3) < 3;
-  const lowestLevel = isSmall ? Math.max(minLevel, COMBINED_SERVERS_LEVEL) : minLevel;
   const heartbeatMs = random.pick([100, 200, 200]);
   const intervalMs = random.pick([500, 1_000, 1_000]);
   return {
     ...deploymentOptionsOf(0),
     ...given ?? shape,
-    ...drawLevels(random, lowestLevel),
+    ...drawLevels(random),
     racks: random.pick([0, 0, 2, 3]),
     heartbeatMs,
     electionTimeoutMs: heartbeatMs * random.between(4, 5),
@@ -89,17 +84,9 @@ function lowered(limits: ServerLimits): Partial<ServerLimits> {
   );
 }
 
-/**
- * Most clusters have the highest level. The others stay at an earlier one, or are upgraded. The two levels
- * below the highest are favoured, because the highest may change nothing for servers.
- */
-function drawLevels(
-  random: Prng,
-  minLevel: number,
-): Pick<ClusterPlan, "isUpgraded" | "oldLevel" | "newLevel"> {
-  const lowest = random.chance(0.5) ? minLevel : Math.max(minLevel, HIGHEST_LEVEL - 2);
-  const previous = Math.max(minLevel, HIGHEST_LEVEL - 1);
-  const oldLevel = random.chance(0.25) ? random.between(lowest, previous) : HIGHEST_LEVEL;
-  const isUpgraded = oldLevel < HIGHEST_LEVEL && random.chance(0.7);
-  return { isUpgraded, oldLevel, newLevel: isUpgraded ? HIGHEST_LEVEL : oldLevel };
+/** Most clusters have the highest level. The others start at the previous release's, and may stay. */
+function drawLevels(random: Prng): Pick<ClusterPlan, "isUpgraded" | "newLevel"> {
+  const startsOld = random.chance(0.25);
+  const isUpgraded = startsOld && random.chance(0.7);
+  return { isUpgraded, newLevel: startsOld && !isUpgraded ? SERVED_LEVEL : HIGHEST_LEVEL };
 }

@@ -102,8 +102,6 @@ export const EXCEPTIONS = {
   late_letter: "the topic stores the letter a second time",
   late_row: "If the row is sent again after the queue has forgotten the job's " +
     "id, it becomes a second job.",
-  late_copy: "Below feature level 8, such a delayed duplicate request can take " +
-    "effect after its retry was answered.",
 
   evicted_result: "the oldest results are evicted before `keepResultsMs` has passed",
   dropped_log_lines:
@@ -129,8 +127,6 @@ export const EXCEPTIONS = {
   wrong_clocks: "Delays, schedules and expiry dates then follow the wrong clock",
   delays_after_sleep: "Delays, sleeps and schedules follow the new time only after a minute.",
   postponed_expiry: "trilog therefore deletes nothing by age for an hour",
-  suspended_ticks:
-    "a forward jump of the clocks or a long outage of a single server delays ticks for an hour",
 
   lock_clocks: "the next holder can get the lock first",
   lost_lock: "Another program can then take the lock, while the old holder " +

@@ -94,23 +94,21 @@ export function drawPlan(seed: number, given: Selection = {}): Plan {
 function chooseWorkloads(random: Prng, selection: Selection): AnyWorkload[] {
   const { addedWorkload } = selection;
   const drawn = selection.workloads?.(random, selection.kinds) ??
-    drawWorkloads(random, selection.level);
+    drawWorkloads(random);
   // Only one workload can determine the cluster.
   const names = addedWorkload === undefined
     ? drawn
     : [...drawn.filter((name) => name !== "growth"), addedWorkload];
-  return WORKLOADS.filter(({ name }) => names.includes(name))
-    .filter(({ minLevel }) => minLevel <= (selection.level ?? Infinity));
+  return WORKLOADS.filter(({ name }) => names.includes(name));
 }
 
 function drawSetting(seed: number, random: Prng, selection: Selection): Setting {
   const chosen = chooseWorkloads(random, selection);
   const names = chosen.map(({ name }) => name);
-  const minLevel = Math.max(1, ...chosen.map(({ minLevel }) => minLevel));
-  const { levels, level = levels && random.pick(levels) } = selection;
+  const { level } = selection;
   const cluster = {
-    ...drawCluster(random.fork(), minLevel, selection.shape?.(random)),
-    ...level !== undefined && { isUpgraded: false, oldLevel: level, newLevel: level },
+    ...drawCluster(random.fork(), selection.shape?.(random)),
+    ...level !== undefined && { isUpgraded: false, newLevel: level },
     ...selection.cluster,
   };
   const frontEnds = FRONT_ENDS.filter(() => random.chance(0.6));
@@ -139,9 +137,8 @@ function drawSetting(seed: number, random: Prng, selection: Selection): Setting 
   return { seed, cluster: budgeted, users, frontEnds, headerShare, topics, workloads, loadMs };
 }
 
-function drawWorkloads(random: Prng, level = Infinity): string[] {
-  const possible = WORKLOADS.filter(({ minLevel }) => minLevel <= level);
-  const draw = () => weightedPick(random, possible, ({ weight = 1 }) => weight).name;
+function drawWorkloads(random: Prng): string[] {
+  const draw = () => weightedPick(random, WORKLOADS, ({ weight = 1 }) => weight).name;
   return [...new Set(Array.from({ length: random.pick([1, 1, 2, 2, 3, 4]) }, draw))];
 }
 

@@ -12,7 +12,6 @@ import type { LostRange } from "../../../protocol/topics/epoch_offsets.ts";
 import type { Permission } from "../../../protocol/users.ts";
 import type { ExcuseName } from "./excuses.ts";
 import type { FrontEnd } from "./plan.ts";
-import type { Judge } from "./judge.ts";
 
 export interface CallDescription {
   /** The operation, such as `delete_topic`. The same operation has one kind in all front ends. */
@@ -91,8 +90,6 @@ export class History {
   readonly losses: Loss[] = [];
   /** The losses of value partitions are kept apart, because they excuse nothing but lost values. */
   readonly valueLosses: Loss[] = [];
-  /** The calls from this time on were made at a feature level at which late copies change nothing. */
-  protectedFromMs = Infinity;
 
   /**
    * Returns the calls of some kinds that may have taken effect between two times. A subject of null
@@ -123,24 +120,10 @@ export class History {
   }
 
   /** Returns those writes of one setting whose values it may still have had at `atMs` or later. */
-  currentAmong(writes: readonly Call[], atMs: number, judge: Judge): Call[] {
+  currentAmong(writes: readonly Call[], atMs: number): Call[] {
     const done = writes.filter(({ outcome, endMs }) => outcome === "done" && endMs < atMs);
     const replacedMs = Math.max(...done.map(({ startMs }) => startMs));
-    return writes.filter(({ startMs, effectUntilMs }) =>
-      effectUntilMs >= replacedMs ||
-      judge.accepts(this.excuseForLateCopy({ startMs, effectUntilMs }))
-    );
-  }
-
-  /** Returns the reason why a request of a call may take effect after the call has been answered. */
-  excuseForLateCopy({ startMs, effectUntilMs }: Span): ExcuseName | null {
-    if (startMs >= this.protectedFromMs) return null;
-    return this.periodsBetween(null, startMs, effectUntilMs).length > 0 ? "late_copy" : null;
-  }
-
-  /** Returns the reason why a request of a call may be stored again when its id has been forgotten. */
-  excuseForOldCopy(call: Span): ExcuseName | null {
-    return this.mayBeHeldThroughSleep(call) ? this.excuseForLateCopy(call) : null;
+    return writes.filter(({ effectUntilMs }) => effectUntilMs >= replacedMs);
   }
 
   /** Returns the first matching loss that had not ended at `sinceMs`. DeleteRecords undoes no state. */
@@ -219,7 +202,7 @@ export class History {
   }
 
   /** Returns the last time at which a delayed request of a call may have arrived. */
-  lastArrivalMs({ startMs, effectUntilMs }: Span): number {
+  private lastArrivalMs({ startMs, effectUntilMs }: Span): number {
     const holds = this.periodsBetween(["hold"], startMs, effectUntilMs);
     return Math.max(effectUntilMs, ...holds.map(({ toMs }) => toMs));
   }

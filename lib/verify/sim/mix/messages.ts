@@ -135,23 +135,8 @@ export class MessageLedger {
     const { history, judge } = this.world;
     const loss = history.lossOf(topic, partition, [startMs, effectUntilMs], effectUntilMs, offset);
     const isExcused = isDuplicate && loss !== null && loss.excuse !== "deleted_records";
-    const excuse = isExcused ? loss.excuse : this.excuseForLateDuplicate(message);
+    const excuse = isExcused ? loss.excuse : null;
     judge.requireExcuse(excuse, "A refused call has no effect", evidence);
-  }
-
-  /** Returns the last time at which a request may have stored a message. */
-  storedByMs({ isDuplicate, call }: Message): number {
-    const { history, judge } = this.world;
-    const arrivalMs = history.lastArrivalMs(call);
-    // Below level 8, a partition recognises a copy only if it has stored its message.
-    const mayBeLate = isDuplicate && arrivalMs > call.effectUntilMs;
-    return judge.accepts(mayBeLate && history.excuseForLateCopy(call))
-      ? arrivalMs
-      : call.effectUntilMs;
-  }
-
-  private excuseForLateDuplicate(message: Message): ExcuseName | null {
-    return this.storedByMs(message) > message.call.effectUntilMs ? "late_copy" : null;
   }
 
   /** Returns the reason why a topic may lack messages that servers have sent to it since a time. */
@@ -208,7 +193,7 @@ export class MessageLedger {
       const where = () => `${id} is stored in ${topic} at ${places.join(" and ") || "no offset"}`;
       if (outcome === "refused" && places.length > 0) {
         judge.requireExcuse(
-          this.excuseForLateDuplicate(message),
+          null,
           "A refused call has no effect",
           where,
         );

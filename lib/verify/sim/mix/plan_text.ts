@@ -1,5 +1,6 @@
 /** This module describes a plan in plain words, and reads and writes it as JSON. */
 
+import { HIGHEST_LEVEL, SERVED_LEVEL } from "../../../base/levels.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { counted } from "../../../base/text/units.ts";
 import { ACTIONS, workloadNamed } from "./catalog.ts";
@@ -36,12 +37,12 @@ function secondsText(timeMs: number): string {
 }
 
 function clusterText(cluster: ClusterPlan): string {
-  const { growth, managers, brokers, isUpgraded, oldLevel, newLevel } = cluster;
+  const { growth, managers, brokers, isUpgraded, newLevel } = cluster;
   const servers = growth === null
     ? `${counted(managers, "manager")} and ${counted(brokers, "broker")}`
     : counted(growth.initialMembers, "server");
   return isUpgraded
-    ? `${servers}, and is upgraded from feature level ${oldLevel} to ${newLevel}`
+    ? `${servers}, and is upgraded from feature level ${SERVED_LEVEL} to ${newLevel}`
     : `${servers} at feature level ${newLevel}`;
 }
 
@@ -79,6 +80,9 @@ export function parsePlan(json: string, source: string): Plan {
     if (!Array.isArray(plan?.[part])) refuse(`it has no list "${part}"`);
   }
   if (!(plan.cluster?.brokers > 0)) refuse("it has no cluster");
+  const levels = [plan.cluster.newLevel, ...plan.events.map(buildLevelOf)];
+  const unserved = levels.find((level) => level! < SERVED_LEVEL || level! > HIGHEST_LEVEL);
+  if (unserved !== undefined) refuse(`this build does not serve its feature level ${unserved}`);
   if (![plan.seed, plan.loadMs].every(Number.isFinite)) refuse('it lacks "seed" or "loadMs"');
   const names = plan.workloads.map((workload) => workload?.name);
   for (const name of names) if (!workloadNamed(name)) refuse(`there is no workload ${name}`);
@@ -90,4 +94,9 @@ export function parsePlan(json: string, source: string): Plan {
     }
   }
   return plan;
+}
+
+/** Returns the level of the build with which an event restarts a server, if it does. */
+function buildLevelOf(event: PlannedEvent | null): number | undefined {
+  return event?.kind === "build" ? event.level as number : undefined;
 }

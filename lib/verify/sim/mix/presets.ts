@@ -1,7 +1,5 @@
 /** This module defines the systems that the mix runs. All but `mix` itself narrow its choices. */
 
-import { HIGHEST_LEVEL } from "../../../base/levels.ts";
-import { FIRST_SEQUENCE_LEVEL } from "../../../base/stored_levels.ts";
 import type { Prng } from "../../../base/prng.ts";
 import { goodLinks } from "../network/links.ts";
 import { growing, separate, servers } from "./cluster_plan.ts";
@@ -53,12 +51,6 @@ export const PRESETS: Readonly<Record<string, Selection>> = {
     workloads: () => ["producers"],
     shape: () => separate(1, 3),
     candidates: PRODUCER_FAULT_KINDS,
-    levels: [
-      FIRST_SEQUENCE_LEVEL - 1,
-      FIRST_SEQUENCE_LEVEL - 1,
-      FIRST_SEQUENCE_LEVEL,
-      HIGHEST_LEVEL,
-    ],
     loadMs: 6_000,
   },
   disks: {
@@ -66,7 +58,6 @@ export const PRESETS: Readonly<Record<string, Selection>> = {
     shape: () => separate(1, 3),
     cluster: { links: goodLinks, syncMs: [0.5, 3], limits: {}, hasOracles: false },
     candidates: DISK_SIM_FAULT_KINDS,
-    levels: [HIGHEST_LEVEL],
     loadMs: 4_000,
   },
   clocks: {

@@ -27,7 +27,6 @@ export interface SessionContext {
   /** The servers to which a load balancer sends nothing, because they fail its health checks. */
   readonly unhealthyServers: readonly string[];
   sendsHeaders(name: string): boolean;
-  observeLevel(): void;
 }
 
 /** A user and its password, or the cluster's token. A session without either does not log in. */
@@ -121,7 +120,6 @@ export class Session extends ClientProcess {
     perform: (call: Call<unknown>) => Promise<Value>,
   ): Promise<Call<Value>> {
     const { history, judge, deployment: { scheduler } } = this.context;
-    this.context.observeLevel();
     const call: Call<Value> = {
       ...description,
       user: this.user,

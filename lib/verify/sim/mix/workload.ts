@@ -97,8 +97,6 @@ export interface Workload<Settings = unknown, Running extends RunningWorkload = 
   readonly name: string;
   /** One line for `trilog sim --help`. */
   readonly summary: string;
-  /** The feature level that it needs from the start. */
-  readonly minLevel: number;
   /** How often seeds draw it beside the others. The default is 1. With 0, it must be selected. */
   readonly weight?: number;
   /** The roles of its programs, which decide the faults that can hit them. */

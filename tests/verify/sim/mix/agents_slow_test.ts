@@ -9,7 +9,6 @@ const SITUATIONS = [
   "replayed_pages",
   "read_agents",
   "dead_agents",
-  "old_deliveries",
   "lost_values",
   "values_moved",
   "value_uploaded",

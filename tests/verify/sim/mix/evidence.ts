@@ -66,7 +66,6 @@ export const EVIDENCE: Readonly<Record<ExceptionName, Evidence>> = {
     file: "client/relay/relay_test.ts",
     test: "a row that outlasts all traces of its job gives the next one the same idempotency key",
   },
-  late_copy: { plan: "late-duplicate-takes-freed-id" },
 
   evicted_result: {
     file: "broker/memory_slow_test.ts",
@@ -113,10 +112,6 @@ export const EVIDENCE: Readonly<Record<ExceptionName, Evidence>> = {
   postponed_expiry: {
     file: "consensus/multiraft/cluster_time_test.ts",
     test: "cluster time: every jump suspends expiry, also across a restart, until it is undone",
-  },
-  suspended_ticks: {
-    file: "coordinator/schedules/scheduler_test.ts",
-    test: "scheduler: at level 3, after a long outage, ticks wait one hour in all",
   },
 
   lock_clocks: {

@@ -1,5 +1,6 @@
 /** This module declares the operator's restarts, upgrades and transfers of leadership. */
 
+import { SERVED_LEVEL } from "../../../../base/levels.ts";
 import { levelMethod } from "../../../../manager/cluster_level.ts";
 import type { Machine } from "../../deployment/machine.ts";
 import { drawTarget, targetText } from "../faults/machines.ts";
@@ -66,7 +67,7 @@ const build = sharedAction({
   appliesTo: ({ cluster }) => cluster.isUpgraded,
   draw: (random, setting) => ({
     node: drawTarget(random, setting).node,
-    level: random.chance(0.8) ? setting.cluster.newLevel : setting.cluster.oldLevel,
+    level: random.chance(0.8) ? setting.cluster.newLevel : SERVED_LEVEL,
   }),
   describe: (fields, setting) =>
     `the operator restarts ${targetText(fields, setting)} with a build for level ${fields.level}`,

@@ -3,7 +3,6 @@
  * three zones. Neither an added server nor the loss of a zone may stop any work.
  */
 
-import { MEMORY_BOUNDS_LEVEL } from "../../../../base/stored_levels.ts";
 import { MemoryBudget } from "../../../../base/load/memory_budget.ts";
 import { DEFAULT_LIMITS } from "../../../../base/server_limits.ts";
 import type { Replica } from "../../../../consensus/multiraft/replica.ts";
@@ -125,7 +124,6 @@ function queueOf({ client }: Session) {
 export const growth: Workload<Settings, Growth> = {
   name: "growth",
   summary: "equal servers in three zones join a cluster with suspended jobs",
-  minLevel: MEMORY_BOUNDS_LEVEL,
   weight: 0.4,
   programs: ["worker"],
   plan(random, draft) {

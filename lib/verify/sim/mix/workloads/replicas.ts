@@ -3,7 +3,6 @@
  * With five, any two servers may fail or lose their disks. The other workloads judge the data.
  */
 
-import { REPLICA_COUNT_LEVEL } from "../../../../base/stored_levels.ts";
 import { limits } from "../../../../base/limits.ts";
 import type { Prng } from "../../../../base/prng.ts";
 import { formatDuration } from "../../../../base/text/units.ts";
@@ -144,7 +143,6 @@ const action = actionsOf<Settings, Replicas>();
 export const replicas: Workload<Settings, Replicas> = {
   name: "replicas",
   summary: "a cluster changes between three and five replicas, and loses two servers",
-  minLevel: REPLICA_COUNT_LEVEL,
   weight: 0,
   favours: ["crash", "power", "wipe", "drain"],
   plan(random, draft) {

@@ -3,7 +3,6 @@
  * full. Whatever the managers copy by themselves must not be worse than doing nothing.
  */
 
-import { REPLICA_COUNT_LEVEL } from "../../../../base/stored_levels.ts";
 import { limits } from "../../../../base/limits.ts";
 import { formatDuration } from "../../../../base/text/units.ts";
 import type { BrokerMachine } from "../../deployment/servers.ts";
@@ -186,7 +185,6 @@ const action = actionsOf<Settings, Room>();
 export const room: Workload<Settings, Room> = {
   name: "room",
   summary: "the managers replace, drain and add replicas while the disks are nearly full",
-  minLevel: REPLICA_COUNT_LEVEL,
   weight: 0,
   favours: ["drain"],
   plan(random, draft) {

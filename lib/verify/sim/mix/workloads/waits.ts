@@ -1,7 +1,6 @@
 /** This module declares the workload `waits`, which bounds what a silent server costs each client. */
 
 import { toTrilogError } from "../../../../base/errors.ts";
-import { SILENCE_REPORTS_LEVEL } from "../../../../base/stored_levels.ts";
 import { formatDuration } from "../../../../base/text/units.ts";
 import { TimedClients } from "../../../waits/timed_clients.ts";
 import { WaitMeter } from "../../../waits/wait_meter.ts";
@@ -127,7 +126,6 @@ class Waits implements RunningWorkload {
 export const waits: Workload<Settings, Waits> = {
   name: "waits",
   summary: "clients of each kind measure how long they wait",
-  minLevel: SILENCE_REPORTS_LEVEL,
   weight: 0,
   plan: (random) => ({
     names: ["a", "b", "c"].map((letter) => `${letter}${random.below(100)}`),

@@ -1,9 +1,8 @@
 /** This module declares the workload `agents`, whose steps return values that do not fit a record. */
 
-import { LARGE_VALUES_LEVEL } from "../../../../../base/stored_levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
 import { DEFAULT_LIMITS } from "../../../../../base/server_limits.ts";
-import { counted, formatDuration } from "../../../../../base/text/units.ts";
+import { counted } from "../../../../../base/text/units.ts";
 import { actionsOf, type Workload } from "../../workload.ts";
 import { type AgentPlan, AGENTS, type Settings, type Stage } from "./ledger.ts";
 import { RunningAgents } from "./running.ts";
@@ -64,21 +63,9 @@ function actionOnJob(name: "read" | "release" | "cancel", verb: string, atMost: 
   });
 }
 
-const oldWorker = action({
-  role: "client",
-  summary: "a worker that does not know large values asks for jobs",
-  atMost: 4,
-  draw: (random) => ({ waitMs: random.pick([0, 1_000, 3_000]), isAlone: random.chance(0.5) }),
-  describe: ({ waitMs, isAlone }) =>
-    `a worker of 0.9.0 waits up to ${formatDuration(waitMs)} for jobs of ${AGENTS}` +
-    (isAlone ? ", whose other workers are stopped" : ""),
-  run: ({ waitMs, isAlone }, running) => running.takeAsOldWorker(waitMs, isAlone),
-});
-
 export const agents: Workload<Settings, RunningAgents> = {
   name: "agents",
   summary: "steps return values that are stored on disk, replayed and deleted with their job",
-  minLevel: LARGE_VALUES_LEVEL,
   weight: 0,
   programs: ["worker"],
   requests: [
@@ -112,6 +99,5 @@ export const agents: Workload<Settings, RunningAgents> = {
     read_agent: actionOnJob("read", "reads all values of", 6),
     release_agent: actionOnJob("release", "retries or signals", 6),
     cancel_agent: actionOnJob("cancel", "cancels", 2),
-    old_worker: oldWorker,
   },
 };

@@ -17,7 +17,6 @@ import { backlogOf, machineOf } from "../steps/backlog.ts";
 import { startWorker } from "../workers.ts";
 import { RELEASE, runAgent, type State } from "./handler.ts";
 import { type Agent, AgentLedger, type AgentPlan, AGENTS, type Settings } from "./ledger.ts";
-import { takeAsOldWorker } from "./old_worker.ts";
 import { unrestOf } from "./rest.ts";
 import { watchHolds } from "./rounds.ts";
 
@@ -106,15 +105,6 @@ export class RunningAgents implements RunningWorkload {
     const [job, { session }] = [jobs[number % jobs.length], this];
     if (action !== "cancel") return this[action](job, session);
     return this.call(session, "cancel_agent", (queue) => queue.cancel(job.address, NO_WARNINGS));
-  }
-
-  /** Newer workers are served first, so an old one meets most jobs only if it is alone. */
-  async takeAsOldWorker(waitMs: number, isAlone: boolean): Promise<Call> {
-    if (isAlone) {
-      await Promise.all(this.workers.map((worker) => worker.stop(waitMs)));
-      this.world.during("stop_program", AGENTS, waitMs);
-    }
-    return await takeAsOldWorker(this.world, this.session, waitMs);
   }
 
   /** Reads all values of a job, as `replayJobs` does. */

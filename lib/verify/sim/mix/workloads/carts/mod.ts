@@ -1,6 +1,5 @@
 /** This module declares the workload `carts`, whose jobs end when they are idle, or are replaced. */
 
-import { LATE_SIGNALS_LEVEL } from "../../../../../base/stored_levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
 import { counted, formatDuration } from "../../../../../base/text/units.ts";
 import { actionsOf, type Workload } from "../../workload.ts";
@@ -70,7 +69,6 @@ const replaceCart = action({
 export const carts: Workload<Settings, RunningCarts> = {
   name: "carts",
   summary: "waits refuse late signals, and jobs await the cancelled ones that they replace",
-  minLevel: LATE_SIGNALS_LEVEL,
   weight: 0,
   programs: ["worker"],
   requests: ["store_steps", "signal_job", "signal_job", "versioned_work", "change_jobs"]

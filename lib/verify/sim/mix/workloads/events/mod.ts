@@ -1,6 +1,5 @@
 /** This module declares the workload `events`, in which subscriptions to one event come and go. */
 
-import { FOURTH_LEVEL } from "../../../../../base/stored_levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
 import { formatDuration } from "../../../../../base/text/units.ts";
 import { actionsOf, type Workload } from "../../workload.ts";
@@ -119,7 +118,6 @@ const unsubscribe = action({
 export const events: Workload<Settings, RunningEvents> = {
   name: "events",
   summary: "subscriptions to an event are added, cancelled and deleted",
-  minLevel: FOURTH_LEVEL,
   weight: 0.5,
   programs: ["worker"],
   requests: ["broker.append_unique", "groups.configure_work"],

@@ -1,6 +1,5 @@
 /** This module declares the workload `history`, in which a queue copies its finished jobs to a topic. */
 
-import { JOB_HISTORY_LEVEL } from "../../../../../base/stored_levels.ts";
 import { counted, formatDuration } from "../../../../../base/text/units.ts";
 import { drawDuration } from "../../faults/machines.ts";
 import { actionsOf, type Workload } from "../../workload.ts";
@@ -92,7 +91,6 @@ const stallHistory = action({
 export const history: Workload<Settings, RunningHistory> = {
   name: "history",
   summary: "a queue keeps its finished jobs in a history",
-  minLevel: JOB_HISTORY_LEVEL,
   weight: 0.7,
   programs: ["worker"],
   requests: [

@@ -144,7 +144,7 @@ export class JobAdder {
   /** Checks that one of two jobs with the same id may have lost it before the other was stored. */
   private judgePair(job: Job, other: Job): void {
     const mayHaveLostId = (holder: Job, { message }: Job) => {
-      const storedByMs = this.ledger.world.messages.storedByMs(message);
+      const storedByMs = message.call.effectUntilMs;
       const { delayMs = 0, uniqueForMs = HOUR_MS } = holder.plan!;
       const { startMs } = holder.message.call;
       return this.ledger.world.judge.tolerates(
@@ -167,8 +167,7 @@ export class JobAdder {
   private excuseForRepetition(message: Message): ExcuseName | null {
     const { history } = this.ledger.world;
     const isLate = this.exposedRetries.has(message) && history.mayBeHeldThroughSleep(message.call);
-    const excuse = isLate ? "late_retry" : history.excuseForOldCopy(message.call);
-    if (excuse !== null) return excuse;
+    if (isLate) return "late_retry";
     const faults = this.ledger.faultsBetween(message.call.startMs, message.call.effectUntilMs);
     return faults.length === 0 ? null : this.excuseForForgottenId(message, message);
   }

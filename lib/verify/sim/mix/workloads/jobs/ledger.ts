@@ -220,9 +220,7 @@ export class JobLedger {
     );
     const loss = this.groupLosses().find(({ cause }) => cause.startMs <= toMs);
     const isLost = this.world.judge.accepts(loss?.excuse);
-    const current = isLost
-      ? changes
-      : this.world.history.currentAmong(changes, fromMs, this.world.judge);
+    const current = isLost ? changes : this.world.history.currentAmong(changes, fromMs);
     const values = [
       ...current.map(({ details }) => details![name]),
       // The worker of a queue applies its settings again whenever it starts.
@@ -281,13 +279,7 @@ export class JobLedger {
       const isNamed = selection.address === address ||
         selection.id !== undefined && selection.id === plan?.id;
       return isNamed && this.mayHaveChangedJob(call);
-    }).filter(({ call: { startMs, effectUntilMs } }) =>
-      effectUntilMs >= message.call.startMs ||
-      this.world.judge.accepts(
-        this.faultsBetween(startMs, effectUntilMs).length > 0 &&
-          this.world.history.excuseForLateCopy({ startMs, effectUntilMs }),
-      )
-    );
+    }).filter(({ call }) => call.effectUntilMs >= message.call.startMs);
   }
 
   private mayHaveChangedJob({ outcome, value, error, startMs, endMs }: Call<number>): boolean {

@@ -1,6 +1,5 @@
 /** This module declares the workload `jobs`, in which workers of every front end run a group's jobs. */
 
-import { THIRD_LEVEL } from "../../../../../base/stored_levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
 import { counted, formatDuration } from "../../../../../base/text/units.ts";
 import { drawDuration } from "../../faults/machines.ts";
@@ -278,7 +277,6 @@ const lostAcknowledgements = action({
 export const jobs: Workload<Settings, RunningJobs> = {
   name: "jobs",
   summary: "workers of the library, HTTP and Kafka run jobs that fail, hang and crash",
-  minLevel: THIRD_LEVEL,
   weight: 2,
   programs: ["worker"],
   requests: [

@@ -25,7 +25,7 @@ export class JobOperator {
   /** Creates the group if it is missing, and undoes the settings that would hold back its jobs. */
   async open(): Promise<void> {
     const { world, settings: { declared, keySettings } } = this.ledger;
-    const keys = keyOptionsOf(world, keySettings);
+    const keys = keyOptionsOf(keySettings);
     const settings = { ...declared, concurrency: null, rate: null, ...keys };
     const isOpen = async () =>
       (await this.configure(settings)).outcome === "done" &&

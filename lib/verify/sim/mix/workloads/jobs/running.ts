@@ -2,7 +2,6 @@
 
 import { JUMP_FOLLOWED_AFTER_MS } from "../../../../../consensus/multiraft/time/cluster_time.ts";
 import type { Call } from "../../history.ts";
-import { afterUpgrade, keyOptionsOf } from "../../keys/settings.ts";
 import type { WorkloadPlan } from "../../plan.ts";
 import type { Program } from "../../programs.ts";
 import type { Session } from "../../session.ts";
@@ -50,9 +49,6 @@ export class RunningJobs implements RunningWorkload {
   async setUp(): Promise<void> {
     await this.operator.open();
     this.world.judge.watch(this.watchCoordinator());
-    const { world, plan: { settings: { keySettings } } } = this;
-    const applyKeys = () => this.operator.configure(keyOptionsOf(world, keySettings));
-    if (keySettings) world.judge.watch(afterUpgrade(world, applyKeys));
     this.workers = this.plan.settings.workers.map((kind, at) => this.startWorker(kind, at + 1));
   }
 

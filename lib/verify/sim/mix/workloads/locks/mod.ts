@@ -1,7 +1,6 @@
 /** This module declares the workload `locks`, in which programs make fenced writes under locks. */
 
 import { toTrilogError } from "../../../../../base/errors.ts";
-import { STORE_LEVEL } from "../../../../../base/stored_levels.ts";
 import { counted, formatDuration } from "../../../../../base/text/units.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import { drawTarget, targetText } from "../../faults/machines.ts";
@@ -119,7 +118,6 @@ const clockStep = action({
 export const locks: Workload<LockSettings, Locks> = {
   name: "locks",
   summary: "programs compete for locks, and make fenced writes under them",
-  minLevel: STORE_LEVEL,
   weight: 0.5,
   programs: ["holder"],
   requests: ["store.commands", "store.watch"],

@@ -1,6 +1,5 @@
 /** This module declares the workload `relay`, in which relays turn the rows of a table into jobs. */
 
-import { FOURTH_LEVEL } from "../../../../../base/stored_levels.ts";
 import { counted, formatDuration } from "../../../../../base/text/units.ts";
 import { drawDuration } from "../../faults/machines.ts";
 import { actionsOf, type Workload } from "../../workload.ts";
@@ -45,7 +44,6 @@ const databaseFails = action({
 export const relay: Workload<Settings, RunningRelays> = {
   name: "relay",
   summary: "relays move the rows of a database table to a queue",
-  minLevel: FOURTH_LEVEL,
   weight: 0.5,
   programs: ["producer"],
   requests: ["broker.append_unique"],

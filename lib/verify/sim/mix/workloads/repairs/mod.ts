@@ -1,6 +1,5 @@
 /** This module declares the workload `repairs`, in which dead jobs and dead children are repaired. */
 
-import { REPAIRABLE_CHILDREN_LEVEL } from "../../../../../base/stored_levels.ts";
 import { counted } from "../../../../../base/text/units.ts";
 import { actionsOf, type Workload } from "../../workload.ts";
 import { DEFECTS, PARCELS, PURCHASES, RunningRepairs, type Settings } from "./running.ts";
@@ -38,7 +37,6 @@ const repairPurchases = action({
 export const repairs: Workload<Settings, RunningRepairs> = {
   name: "repairs",
   summary: "dead jobs are run again, and dead children are retried",
-  minLevel: REPAIRABLE_CHILDREN_LEVEL,
   weight: 0.5,
   programs: ["worker"],
   requests: [

@@ -3,7 +3,6 @@
  * late copy of the first change must not undo the second.
  */
 
-import { LATE_COPIES_LEVEL } from "../../../../../base/stored_levels.ts";
 import { DEFAULT_LIMITS } from "../../../../../base/server_limits.ts";
 import { actionsOf, type Workload } from "../../workload.ts";
 import { CALLERS, type Reversal, Reversals, type Settings } from "./running.ts";
@@ -31,7 +30,6 @@ function requestsOf(kind: SwitchKind): string[] {
 export const reversals: Workload<Settings, Reversals> = {
   name: "reversals",
   summary: "operators make changes and reverse them, while servers are suspended",
-  minLevel: LATE_COPIES_LEVEL,
   favours: ["pause", "pause_receiver", "late_request", "hold_request"],
   requestsOf: ({ kinds }) => kinds.flatMap(requestsOf),
   plan(random, draft) {

@@ -195,7 +195,7 @@ export class Reversals implements RunningWorkload {
     this.settleAbandoned();
     const changes = history.possibleCalls(["turn"], name);
     const last = changes.findLast(({ outcome }) => outcome === "done");
-    const open = history.currentAmong(changes, read.startMs, judge);
+    const open = history.currentAmong(changes, read.startMs);
     const possible = [last?.details?.isOn ?? false, ...open.map(({ details }) => details!.isOn)];
     if (possible.includes(read.value)) return read;
     judge.requireExcuse(

@@ -3,7 +3,6 @@
  * schedules and adds jobs with delays and expiry dates.
  */
 
-import { SCHEDULES_LEVEL } from "../../../../../base/stored_levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
 import { formatDuration } from "../../../../../base/text/units.ts";
 import type { Machine } from "../../../deployment/machine.ts";
@@ -90,7 +89,6 @@ const wrongClock = action({
 export const schedules: Workload<Settings, RunningSchedules> = {
   name: "schedules",
   summary: "schedules tick, and jobs wait for their due times",
-  minLevel: SCHEDULES_LEVEL,
   weight: 0.7,
   programs: ["worker"],
   requests: ["broker.append_tick", "groups.set_schedule", "groups.delete_schedule"],

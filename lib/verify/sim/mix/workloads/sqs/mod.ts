@@ -1,6 +1,5 @@
 /** This module declares the workload `sqs`, which uses a queue and its dead-letter queue. */
 
-import { SQS_LEVEL } from "../../../../../base/stored_levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
 import { counted, formatDuration } from "../../../../../base/text/units.ts";
 import {
@@ -175,7 +174,6 @@ const OPERATOR_ACTIONS = {
 export const sqs: Workload<Settings, SqsRun> = {
   name: "sqs",
   summary: "SQS clients use a standard or FIFO queue and its dead-letter queue",
-  minLevel: SQS_LEVEL,
   weight: 1.5,
   programs: ["consumer"],
   requests: [

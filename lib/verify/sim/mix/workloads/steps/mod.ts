@@ -1,6 +1,5 @@
 /** This module declares the workload `steps`, whose jobs have steps, waits, children and messages. */
 
-import { FOURTH_LEVEL } from "../../../../../base/stored_levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
 import { counted, formatDuration } from "../../../../../base/text/units.ts";
 import { WAKE_SIGNAL } from "../../../../../protocol/jobs/job_steps.ts";
@@ -266,7 +265,6 @@ export const STEP_COMMAND_KINDS = Object.keys({
 export const steps: Workload<Settings, RunningSteps> = {
   name: "steps",
   summary: "workers run workflows with steps, waits, children and messages",
-  minLevel: FOURTH_LEVEL,
   programs: ["worker"],
   favours: ["late_request", "managers_down"],
   // A request that is listed twice is hit more often.

@@ -1,6 +1,5 @@
 /** This module runs the workload `steps`: it supervises the workers, and brings all jobs to an end. */
 
-import { afterUpgrade, keyOptionsOf } from "../../keys/settings.ts";
 import type { WorkloadPlan } from "../../plan.ts";
 import type { Program } from "../../programs.ts";
 import type { Session } from "../../session.ts";
@@ -45,10 +44,7 @@ export class RunningSteps implements RunningWorkload {
 
   async setUp(): Promise<void> {
     await Promise.all(this.queues.map((queue) => this.operator.open(queue)));
-    const { world, operator } = this;
-    for (const { name, workers: length, keySettings } of this.plan.settings.queues) {
-      const applyKeys = () => operator.configure(name, keyOptionsOf(world, keySettings));
-      if (keySettings) world.judge.watch(afterUpgrade(world, applyKeys));
+    for (const { name, workers: length } of this.plan.settings.queues) {
       this.workers.set(name, Array.from({ length }, (_, at) => this.startWorker(name, at + 1)));
     }
   }

@@ -18,7 +18,6 @@ export interface QueuePlan {
   readonly isOrdered: boolean;
   readonly hasRetries: boolean;
   readonly workers: number;
-  /** The operator applies them once the feature level allows it. */
   readonly keySettings?: KeySettings;
 }
 

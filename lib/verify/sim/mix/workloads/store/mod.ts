@@ -1,7 +1,6 @@
 /** This module declares the workload `store`, in which programs write, read and watch a few keys. */
 
 import { toTrilogError } from "../../../../../base/errors.ts";
-import { STORE_LEVEL } from "../../../../../base/stored_levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
 import { formatDuration } from "../../../../../base/text/units.ts";
 import type { Call } from "../../history.ts";
@@ -222,7 +221,6 @@ function drawTtl(random: Prng): Partial<Request> {
 export const store: Workload<Settings, Store> = {
   name: "store",
   summary: "programs write, read and watch keys of the store",
-  minLevel: STORE_LEVEL,
   weight: 0.7,
   programs: ["consumer"],
   requests: ["store.commands", "store.queries", "store.watch"],

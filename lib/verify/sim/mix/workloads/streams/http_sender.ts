@@ -73,9 +73,8 @@ export class HttpSender {
     for (const [call, messages] of this.repeated) {
       const untilMs = call.endMs + SAFE_SLEEP_MS;
       // A send time stops an old copy, so only a sleep between the attempts can make one late.
-      const expires = this.sendsHeaders && call.startMs >= world.history.protectedFromMs;
       const isLate =
-        sleptBetween(world, call.startMs, expires ? call.endMs : untilMs) > SAFE_SLEEP_MS;
+        sleptBetween(world, call.startMs, this.sendsHeaders ? call.endMs : untilMs) > SAFE_SLEEP_MS;
       const excuse = isLate
         ? "late_retry"
         : world.history.excuseForForgottenId(topic, call, untilMs);

@@ -3,7 +3,6 @@
  * but choose the same names for their groups. Neither may ever reach the topics of the other.
  */
 
-import { REPEATED_CHECKS_LEVEL } from "../../../../../base/stored_levels.ts";
 import type { Prng } from "../../../../../base/prng.ts";
 import { counted, formatDuration } from "../../../../../base/text/units.ts";
 import { auditMethod } from "../../../../../protocol/mod.ts";
@@ -273,7 +272,6 @@ const RAW_ACTIONS = {
 export const tenants: Workload<Settings, Tenants> = {
   name: "tenants",
   summary: "two users with different permissions administer topics, and share names of groups",
-  minLevel: REPEATED_CHECKS_LEVEL,
   weight: 0.6,
   favours: ["new_password", "pause"],
   plan(random, draft) {

@@ -164,7 +164,7 @@ export class RawClients {
   }
 }
 
-export const EMPTY_REQUEST = {
+const EMPTY_REQUEST = {
   group: SHARED_GROUP,
   client: "raw",
   partitionRefs: null,

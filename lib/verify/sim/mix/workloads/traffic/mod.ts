@@ -1,6 +1,5 @@
 /** This module declares the workload `traffic`, which judges how fast the cluster works. */
 
-import { THIRD_LEVEL } from "../../../../../base/stored_levels.ts";
 import { formatDuration } from "../../../../../base/text/units.ts";
 import { logarithmic } from "../../weights.ts";
 import { actionsOf, type Workload } from "../../workload.ts";
@@ -13,7 +12,6 @@ interface Settings {
 export const traffic: Workload<Settings, Traffic> = {
   name: "traffic",
   summary: "callers add jobs at a steady rate, without waiting for the answers",
-  minLevel: THIRD_LEVEL,
   weight: 0,
   plan(_, draft) {
     for (const name of [...QUEUES, BULK_TOPIC]) draft.topic({ name, partitions: 1 });

@@ -1,6 +1,5 @@
 /** This module declares the workload `workflows`, in which failed steps are compensated. */
 
-import { WORKFLOWS_LEVEL } from "../../../../../base/stored_levels.ts";
 import { counted } from "../../../../../base/text/units.ts";
 import { actionsOf, type Workload } from "../../workload.ts";
 import { CHECKOUTS, DEFECTS, RunningWorkflows, type Settings } from "./running.ts";
@@ -43,7 +42,6 @@ const rerunCheckouts = action({
 export const workflows: Workload<Settings, RunningWorkflows> = {
   name: "workflows",
   summary: "failed steps are compensated, and ids last until their jobs finish",
-  minLevel: WORKFLOWS_LEVEL,
   weight: 1,
   programs: ["worker"],
   requests: ["groups.retire_jobs", "groups.finished_in_queue", "groups.rerun_ids"],

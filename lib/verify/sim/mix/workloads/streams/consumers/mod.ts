@@ -1,6 +1,5 @@
 /** This module declares the workload `consumers`, in which groups and single readers read a topic. */
 
-import { FIRST_LEVEL } from "../../../../../../base/stored_levels.ts";
 import type { Prng } from "../../../../../../base/prng.ts";
 import { counted } from "../../../../../../base/text/units.ts";
 import type { ResetTarget } from "../../../../../../client/consumer/group_offsets.ts";
@@ -26,7 +25,6 @@ function groupText({ via, stopMs }: { via: Via; stopMs: number }): string {
 export const consumers: Workload<Settings, Consumers> = {
   name: "consumers",
   summary: "consumer groups and single readers read a topic",
-  minLevel: FIRST_LEVEL,
   programs: ["consumer"],
   requestsOf: ({ members }) => [...new Set(members)].flatMap((via) => REQUESTS[via]),
   plan(random, draft) {

@@ -4,7 +4,6 @@
  * message that the policy retains. It writes megabytes, so only its preset runs it.
  */
 
-import { OPEN_JOB_COMPACTION_LEVEL } from "../../../../../../base/stored_levels.ts";
 import { counted } from "../../../../../../base/text/units.ts";
 import { SPARE_FILE } from "../../../../../../consensus/storage/directory/layout.ts";
 import { ServedPartition } from "../../../../../../broker/served_partition.ts";
@@ -145,7 +144,6 @@ class Disks implements RunningWorkload {
 export const disks: Workload<Settings, Disks> = {
   name: "disks",
   summary: "disks become full and stay small, and a cleanup policy must free space",
-  minLevel: OPEN_JOB_COMPACTION_LEVEL,
   weight: 0,
   plan(random, draft) {
     const cleanup = random.pick(CLEANUPS);
