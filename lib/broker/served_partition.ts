@@ -51,8 +51,6 @@ const TURN_BYTES = 8 * 1024 * 1024;
 export const ITEM_BYTES = { jobId: 160, producer: 500, request: 128 } as const;
 
 export class ServedPartition extends ServedReplica {
-  /** Returns the cluster's feature level, or null while it is unknown. */
-  clusterLevel: () => number | null = () => null;
   /**
    * Returns the topic's compaction settings from the latest assignments, or null if it is not
    * compacted.

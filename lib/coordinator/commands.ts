@@ -158,7 +158,7 @@ const commandTypes = {
   }),
   /**
    * Imports one chunk of the groups that the managers stored before feature level 2. See
-   * `metadata/compat/frozen_groups.ts`.
+   * `metadata/migrations/frozen_groups.ts`.
    */
   adopt_groups: defineCommand(11, {
     isFirst: t.flag,

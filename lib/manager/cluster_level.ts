@@ -4,7 +4,6 @@
  * because the partitions adopt the same level.
  */
 
-import { COORDINATOR_LEVEL } from "../base/stored_levels.ts";
 import {
   LEVEL_METHOD,
   levelRequestCodec,
@@ -14,7 +13,6 @@ import {
 import { requireClusterId } from "./metadata/brokers.ts";
 import { serve } from "../protocol/calls.ts";
 import { method } from "../protocol/method.ts";
-import { COORDINATOR_TOPIC } from "../protocol/mod.ts";
 import type { GatedContext } from "./gate.ts";
 import { harmlessBecause } from "../base/requests/effects.ts";
 
@@ -29,20 +27,10 @@ export const levelMethod = method(
   levelStateCodec,
 );
 
-const RESERVED_NAME_IN_USE =
-  `the topic ${COORDINATOR_TOPIC} has a name that the cluster reserves from feature level ` +
-  `${COORDINATOR_LEVEL} on. Copy the messages that you need to a topic with the same number of ` +
-  `partitions: \`trilog consume ${COORDINATOR_TOPIC} --json | trilog produce NEW --input json\`, ` +
-  `then run \`trilog topic delete ${COORDINATOR_TOPIC}\``;
-
 export function serveLevel(context: GatedContext, levels: LevelService): void {
   const { rpc, machine, leadership, gate } = context;
   levels.otherParticipants = () =>
     machine.state.sortedBrokers().map(({ id, replicaId }) => ({ name: id, replicaId }));
-  levels.obstacle = (level) =>
-    level < COORDINATOR_LEVEL && machine.state.topics.has(COORDINATOR_TOPIC)
-      ? RESERVED_NAME_IN_USE
-      : null;
   serve(rpc, levelMethod, async (request, call) => {
     await leadership.awaitCurrentUsers(call);
     if (request.raise) await gate.cluster(request, call);

@@ -1,15 +1,13 @@
 /**
- * A manager whose directory is marked as copied raises the feature level and replicates the jump before
+ * A manager whose directory is marked as copied replicates the jump before
  * it answers any request. Every assignment that a broker receives therefore follows the jump.
  */
 
-import { COPY_JUMP_LEVEL } from "../base/stored_levels.ts";
 import { limits } from "../base/limits.ts";
 import { logFailure } from "../base/logging/failure_log.ts";
 import type { Logger } from "../base/logging/logger.ts";
 import type { Random } from "../base/prng.ts";
 import { type Clock, sleep } from "../base/time/clock.ts";
-import { raiseGroupLevel } from "../consensus/multiraft/raise_level.ts";
 import type { Node } from "../consensus/node/node.ts";
 import { clearCopiedMark } from "../consensus/storage/directory/copied_mark.ts";
 import type { Disk } from "../consensus/storage/disks/disk.ts";
@@ -57,7 +55,6 @@ export class ManagerJump {
   /** A repetition only skips more values, because no broker or client has seen the first ones. */
   private async jump(): Promise<void> {
     const { node, leadership, disk, random } = this.options;
-    if (leadership.level < COPY_JUMP_LEVEL) await raiseGroupLevel(node.replica!, COPY_JUMP_LEVEL);
     const command = encodeCommand(jumpAfterCopy, { draw: random.below(JUMP_DRAWS) });
     decodeCommandResult(jumpAfterCopy, await node.service.command(command, limits.responseMs));
     if (this.isStopped) return;

@@ -147,7 +147,7 @@ export class ReplicaMover {
   }
 
   private plan(maxConcurrentMoves: number) {
-    const { machine, clock, settings, leadership } = this.options;
+    const { machine, clock, settings } = this.options;
     const nowMs = clock.monotonicMs();
     const { bytes, atMs } = this.copyBudget;
     const refilled = bytes + (nowMs - atMs) * COPY_BYTES_PER_MS;
@@ -159,7 +159,6 @@ export class ReplicaMover {
       sizeOf: (raftGroupId) => this.sizeOf(raftGroupId),
       room: this.copies.room(machine.state),
       onPostponed: () => hasPostponed = true,
-      level: leadership.level,
       copyBudgetBytes: this.copyBudget.bytes,
       isDeadTooLong: (id) =>
         runningMs - (this.deadSinceMs.get(id) ?? runningMs) >= settings.replaceAfterMs,

@@ -151,7 +151,7 @@ const definitions = {
   /**
    * One of the consecutive parts of a "summary", which is a copy of all committed offsets. A
    * complete summary makes earlier offset commands redundant, and changes nothing that is visible
-   * to clients. See `./compat/stored_offsets.ts`.
+   * to clients. See `./migrations/stored_offsets.ts`.
    */
   summary: defineCommand(11, {
     /**

@@ -72,8 +72,8 @@ import {
   restoreFirstTables,
   type SenderTables,
   tablesForEntry,
-} from "./compat/first_release.ts";
-import { StoredOffsets } from "./compat/stored_offsets.ts";
+} from "./migrations/first_release.ts";
+import { StoredOffsets } from "./migrations/stored_offsets.ts";
 import { withTick } from "./tick_history.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../base/server_limits.ts";
 import { concatBytes, EMPTY_BYTES } from "../base/encoding/bytes.ts";
@@ -418,7 +418,7 @@ export class PartitionMachine implements StateMachine {
 
   /**
    * Applies an "emptied" entry, whose offset command was erased because a later summary of all
-   * committed offsets made it redundant (see `./compat/stored_offsets.ts`).
+   * committed offsets made it redundant (see `./migrations/stored_offsets.ts`).
    */
   applyEmptied(context: ApplyContext): void {
     this.recordAppendTime(context);

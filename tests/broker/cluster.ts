@@ -40,7 +40,7 @@ import {
 } from "../../lib/protocol/mod.ts";
 import { unknownConsumersMethod } from "../../lib/protocol/registrations/manager_methods.ts";
 import { coordinatorPartitionOf } from "../../lib/client/connection/coordinators.ts";
-import { encodeGroupForImport } from "../../lib/manager/metadata/compat/frozen_groups.ts";
+import { encodeGroupForImport } from "../../lib/manager/metadata/migrations/frozen_groups.ts";
 import { clientPolicy } from "../../lib/consensus/net/handshake/handshake.ts";
 import { DenoDisk } from "../../lib/consensus/storage/disks/deno_disk.ts";
 import type { DiskFile } from "../../lib/consensus/storage/disks/disk.ts";

@@ -15,7 +15,7 @@ import { listOffsets } from "../../lib/broker/fetch/offsets.ts";
 import { CommittedOffsets } from "../../lib/broker/links/committed_offsets.ts";
 import { rejectsWith } from "../support/refusals.ts";
 import { MESSAGE_BYTES, PartitionWorld } from "./partition_world.ts";
-import { forwardedOffsets } from "../../lib/broker/compat/offset_forwarding.ts";
+import { forwardedOffsets } from "../../lib/broker/links/offset_forwarding.ts";
 
 async function offsetAt({ partition }: PartitionWorld, timeMs: number): Promise<number> {
   const request = { raftGroupId: "g", epoch: 1, at: "time", timeMs } as const;

@@ -412,7 +412,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "overtaken-summary-counts",
-    file: "lib/partition/compat/stored_offsets.ts",
+    file: "lib/partition/migrations/stored_offsets.ts",
     find: "if (this.lastCommandIndex > asOf || earlierParts.length !== part) return false;",
     put: "if (earlierParts.length !== part) return false;",
     breaks: "An offset summary that misses an earlier commit reverts that commit.",
@@ -420,7 +420,7 @@ export const queueMutants: readonly Mutant[] = [
   },
   {
     name: "emptied-command-leaves-no-place",
-    file: "lib/partition/compat/stored_offsets.ts",
+    file: "lib/partition/migrations/stored_offsets.ts",
     find: "    this.recordCommand(index);\n    this.isExact = false;\n",
     put: "    this.isExact = false;\n",
     breaks: "Replicas disagree on whether an offset summary is outdated.",

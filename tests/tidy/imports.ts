@@ -164,7 +164,9 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     "manager",
     "gateways/http",
   ],
-  "server/compat": [
+  "server/migrations": ["base", "protocol", "manager/metadata", "client", "manager"],
+  "server/groups": [
+    "server/migrations",
     "base",
     RPC,
     "protocol",
@@ -205,7 +207,7 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     "client/store/kv_listing.ts",
     "apps/replicated_app",
   ],
-  "server": ["base", "terminal", "consensus", ...QUEUE, "server/compat", "monitor", "apps"],
+  "server": ["base", "terminal", "consensus", ...QUEUE, "server/migrations", "server/groups", "monitor", "apps"],
   "cli": ["base", "terminal", "consensus", ...QUEUE, "monitor", "apps", "server"],
   "verify/failure": ["base"],
   "verify/check": ["base", "terminal", "monitor/web", "apps/history", "verify/failure"],

@@ -93,24 +93,8 @@ function readFrame(items: Iterator<unknown>, format: number): ItemFrame | null {
 }
 
 function encodeJsonItem(item: unknown): EncodedItem {
-  try {
-    if (item === undefined) throw new TypeError("an item is undefined. Use null");
-    return { text: toText(item, "an item", MAX_ITEM_BYTES), patches: "" };
-  } catch (thrown) {
-    if (!(thrown instanceof TypeError) || !fitsValuesFormat(item)) throw thrown;
-    const advice = "Alternatively, call upgrade() once all members run this release of trilog, " +
-      `because snapshots keep this value from feature level ${SNAPSHOT_VALUES_LEVEL}`;
-    throw new TypeError(`${thrown.message}. ${advice}`);
-  }
-}
-
-function fitsValuesFormat(item: unknown): boolean {
-  try {
-    encodeItem(item, 0, MAX_ITEM_BYTES);
-    return true;
-  } catch {
-    return false;
-  }
+  if (item === undefined) throw new TypeError("an item is undefined. Use null");
+  return { text: toText(item, "an item", MAX_ITEM_BYTES), patches: "" };
 }
 
 export function itemsIn(frame: ItemFrame): unknown[] {

@@ -16,7 +16,7 @@ import type {
 import { BatchReader, endOffsetFor, type Isolation, notOnDiskError } from "./fetching.ts";
 import type { CommittedOffsetHandler } from "../links/committed_offsets.ts";
 import type { PartitionHandler, ServedPartition } from "../served_partition.ts";
-import { forwardedOffsets } from "../compat/offset_forwarding.ts";
+import { forwardedOffsets } from "../links/offset_forwarding.ts";
 
 /** A search by timestamp reads the log in chunks of this size. */
 const SEARCH_BYTES = 1024 * 1024;

@@ -28,6 +28,4 @@ export interface HandlerContext {
   readonly fetching: FetchService;
   readonly jobIds: JobIds;
   readonly metrics: BrokerMetrics;
-  /** Records that the cluster has reached at least this feature level. */
-  readonly onLevel: (level: number) => void;
 }

@@ -19,7 +19,7 @@ import { ServedPartition } from "../served_partition.ts";
 import type { HandlerContext } from "./context.ts";
 
 export function serveWrites(context: HandlerContext): void {
-  const { process, router, replicas, coordinators, coordinatorLink, metrics } = context;
+  const { process, router, replicas, coordinators, metrics } = context;
   router.handle(produceMethod, "produce", (partition, request, call) => {
     call.received.discountStall(partition.leaderSinceMs);
     return metrics.recordProduce(request.batch, produce(partition, request, call));
@@ -47,7 +47,7 @@ export function serveWrites(context: HandlerContext): void {
   );
   serve(process.rpc, appendOutboxMethod, (request) => {
     const partition = replicas.requireReplica(request.raftGroupId, request.epoch, ServedPartition);
-    const response = appendOutbox(partition, coordinatorLink, request);
+    const response = appendOutbox(partition, request);
     return metrics.recordProduce(request.batch, response);
   }, "peers");
   serve(process.rpc, closeTransactionsMethod, async ({ raftGroupId, epoch, ended }) => {

@@ -71,14 +71,6 @@ export class HeartbeatLists {
     const updates = { number, after: number - 1, gone: hosted.gone, noLongerLed: led.gone };
     return { led: led.changed, hosted: hosted.changed, updates };
   }
-
-  /** Like {@link next}, for managers that may not know incremental heartbeats. */
-  complete(current: ReplicaLists): ReplicaLists & { readonly updates: null } {
-    this.resendAll();
-    const lists = this.next(current);
-    this.resendAll();
-    return { ...lists, updates: null };
-  }
 }
 
 function isSame<Item extends Listed>(before: Item | undefined, current: Item): boolean {

@@ -10,7 +10,6 @@
 
 import type { Clock } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { TRANSACTIONS_LEVEL } from "../../base/stored_levels.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
 import type { BatchHeader } from "../../protocol/batch/batch_header.ts";
 import { NotInTransaction } from "../../protocol/batch/varint.ts";
@@ -28,19 +27,13 @@ import type {
   StatusQuery,
   StatusResponse,
 } from "../../coordinator/transactions/transaction_status.ts";
-import { requireLevel } from "../feature_level.ts";
 
 /** The operations of the transaction coordinators that a partition leader uses. */
 export interface Coordinators {
-  /**
-   * Resolves when partitions are allowed to rise to the feature level that transactions require.
-   */
-  prepare(): Promise<void>;
   verifyPartition(query: StatusQuery): Promise<StatusResponse>;
 }
 
 const NO_COORDINATORS: Coordinators = {
-  prepare: () => Promise.resolve(),
   verifyPartition: () =>
     Promise.reject(
       new TrilogError(
@@ -182,7 +175,6 @@ export class TransactionParticipant {
     do {
       verification.isOutdated = false;
       response = await this.queryCoordinator(producerId, producerEpoch);
-      if (response.open) await this.requireLevel();
     } while (response.open && verification.isOutdated);
     this.partition.requireLeader("produce to");
     // The coordinator may have fenced the producer before the outcome has reached this partition.
@@ -205,15 +197,6 @@ export class TransactionParticipant {
     return this.coordinators.verifyPartition({ producerId, producerEpoch, partitionRef });
   }
 
-  private requireLevel(): Promise<void> {
-    return requireLevel(
-      this.partition,
-      TRANSACTIONS_LEVEL,
-      this.coordinators,
-      "use transactions in",
-    );
-  }
-
   private resetOnNewTerm(): void {
     const { term } = this.partition.replica.raft;
     if (term === this.term) return;
@@ -233,7 +216,6 @@ export class TransactionParticipant {
     beganAt: number | null = null,
   ): Promise<void> {
     const { replica } = this.partition;
-    await this.requireLevel();
     for (let at = 0; at < ended.length; at += MAX_ENDED_PER_COMMAND) {
       const chunk = ended.slice(at, at + MAX_ENDED_PER_COMMAND);
       const command = encodeCommand({ kind: "close", ended: chunk, beganAt });

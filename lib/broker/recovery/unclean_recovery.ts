@@ -14,10 +14,13 @@
 
 import { sleep } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { levelOf } from "../../base/levels.ts";
-import { COMPACTION_LEVEL, FIRST_LEVEL, STORE_LEVEL } from "../../base/stored_levels.ts";
+import {
+  commandsForDeletedEntries,
+  recoveryCommandLevel,
+} from "../migrations/recovery_commands.ts";
+import { isMessagePartition } from "../replicas/replica_start.ts";
 import type { Logger } from "../../base/logging/logger.ts";
-import { type AssignedReplica, isStorePartition, type SurveyResponse } from "../../protocol/mod.ts";
+import { type AssignedReplica, type SurveyResponse } from "../../protocol/mod.ts";
 import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 import { AppliedState } from "../../consensus/multiraft/applied_state.ts";
 import { restoreState } from "../../consensus/multiraft/snapshots/state_stream.ts";
@@ -59,7 +62,7 @@ export async function continueInNewEpoch(
   const membership = { ...NO_MEMBERS, voters: [self], nodes: { [self]: node() } };
   const fields = { assignedVersion: assignments.version, rejoinFence: { index: 0, term: 0 } };
   const initial = { ...assigned, ...fields, bootstrap: membership };
-  const holdsMessages = hosting.holdsMessages(assigned);
+  const holdsMessages = isMessagePartition(assigned);
   const yieldNow = () => sleep(clock, 0);
   // The offsets of lost messages are never reused.
   const advance = { kind: "advance", offset: recovery?.endOffset ?? 0 } as const;
@@ -74,7 +77,7 @@ export async function continueInNewEpoch(
       commands: holdsMessages
         ? [...commands, advance].map(encodeCommand)
         : hosting.internalRecoveryEntries(assigned),
-      commandLevel: !holdsMessages && isStorePartition(assigned) ? STORE_LEVEL : FIRST_LEVEL,
+      commandLevel: recoveryCommandLevel(assigned),
       yieldNow,
     });
   };
@@ -124,18 +127,6 @@ function requireMessagesOfBase(from: LogStore): void {
   if (!lacksCopies && machine.offsetFrom(last.index + 1) === machine.endOffset) return;
   const message = `Cannot copy the log of ${from.identity.group}: it lacks some of its messages`;
   throw new TrilogError("corrupt", message);
-}
-
-/**
- * Compaction copies old messages to the end of the log. If this replica was still catching up when
- * the other replicas were lost, it may have neither the originals nor the copies. The `lose` command
- * turns their offsets into gaps.
- */
-function commandsForDeletedEntries(from: LogStore): PartitionCommand[] {
-  const { memberships, baseMembership, snapshot } = from.recovered;
-  const { membership } = memberships.at(-1) ?? { membership: baseMembership };
-  const index = Math.max(from.firstIndex(), (snapshot?.last.index ?? 0) + 1);
-  return levelOf(membership) >= COMPACTION_LEVEL ? [{ kind: "lose", index }] : [];
 }
 
 const READ_BYTES = 1024 * 1024;

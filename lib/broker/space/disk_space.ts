@@ -52,7 +52,7 @@ const REFUSAL_WARNINGS: Readonly<Record<Writer, string>> = {
 export interface DiskSpaceOptions extends DiskDecisionsOptions {
   readonly marks?: Marks | undefined;
   readonly replicas: () => Iterable<Replica>;
-  /** Whether the cluster has work groups or keys, and a feature level with margins. */
+  /** Whether the cluster has work groups or keys. */
   readonly needsMargin: () => boolean;
   /** Called when {@link DiskSpace.refusedCount} has changed. */
   readonly onChange: () => void;

@@ -32,16 +32,12 @@ export async function showLevel(
  * the time until that level is enabled automatically.
  */
 export function levelText(
-  { level, next, missing, inMs, obstacle }: LevelState,
+  { level, next, missing, inMs }: LevelState,
 ): string {
   if (next === null) {
     const text = `level ${level}; no server supports a higher one`;
     if (level >= HIGHEST_LEVEL) return text;
     return `${text}\nfor level ${HIGHEST_LEVEL}, upgrade the servers, or restart them without --max-level`;
-  }
-  if (obstacle !== null) {
-    const blocked = `level ${level}; level ${next} is blocked: ${obstacle}`;
-    return [blocked, ...describeBlockingServers(missing)].join("\n");
   }
   if (inMs !== null) {
     return `level ${level}; all servers support level ${next}: it is raised in ` +

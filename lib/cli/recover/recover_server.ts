@@ -1,7 +1,6 @@
 /** `trilog recover` on the directory of a lone `trilog server` makes its next start treat it as a copy. */
 
 import { join } from "@std/path";
-import { COPY_JUMP_LEVEL } from "../../base/stored_levels.ts";
 import { shellWord } from "../../base/text/shell_words.ts";
 import { DenoDisk } from "../../consensus/storage/disks/deno_disk.ts";
 import { COPY_CONSEQUENCES } from "../../protocol/cluster/copy_consequences.ts";
@@ -35,13 +34,9 @@ export async function recoverServer(
     ? await recoverLoneServer(disk, otherOwnerOf(manager))
     : readLoneServer(disk);
   const start = acceptLoss ? "its next start" : "after --accept-loss, its next start";
-  const rise =
-    `${start} also raises the feature level from ${level} to ${COPY_JUMP_LEVEL}, which ` +
-    "earlier releases cannot run";
   await printResult(output, { name, level, isMarkedAsCopied: acceptLoss }, [
     `${name} is the only server of its cluster`,
     `${start} makes the data consistent, and skips the offsets and tokens that may have been used`,
-    ...level < COPY_JUMP_LEVEL ? [rise] : [],
     COPY_CONSEQUENCES,
     ...acceptLoss ? [] : ["nothing was changed"],
   ]);

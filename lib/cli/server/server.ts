@@ -179,7 +179,7 @@ function newRun(
     typeof serverCommandFlags
   >["flags"],
   data: { readonly manager: string; readonly broker: string },
-  options: Pick<ServerRunOptions, "manager" | "maxLevel" | "clock" | "logger">,
+  options: Pick<ServerRunOptions, "manager" | "clock" | "logger">,
 ): ServerRun {
   const brokers = [data.broker, ...coreDirectories(directory)];
   return new ServerRun({

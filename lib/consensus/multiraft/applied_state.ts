@@ -43,6 +43,7 @@ export class AppliedState {
     if (kind === EntryKind.command) response = this.machine.apply(data, context);
     else if (kind === EntryKind.membership) membership = decodeMembership(data);
     else if (kind === EntryKind.emptied) this.machine.applyEmptied?.(context);
+    if (levelOf(membership) > context.level) this.machine.migrate?.(context.level);
     this.meta = { last: { index, term }, timeMs, membership };
     return response;
   }

@@ -140,6 +140,8 @@ export interface StateMachine {
    * entry since the jump.
    */
   timeStepCommand?(stepMs: number, backdated?: BackdatedEntries): Uint8Array | null;
+  /** Is called at the entry that raises the feature level from `from`, to migrate the state. */
+  migrate?(from: number): void;
   /** Decodes a response that a session table of version 2 or earlier stored in serialized form. */
   decodeLegacyResponse?(packed: Uint8Array): Packable;
 }
@@ -159,6 +161,7 @@ export function withApply(machine: StateMachine, apply: StateMachine["apply"]): 
     preload: machine.preload?.bind(machine),
     checksum: machine.checksum?.bind(machine),
     timeStepCommand: machine.timeStepCommand?.bind(machine),
+    migrate: machine.migrate?.bind(machine),
     decodeLegacyResponse: machine.decodeLegacyResponse?.bind(machine),
   } as StateMachine;
 }

@@ -33,8 +33,7 @@ import {
 import { sleep } from "../../base/time/clock.ts";
 import { sentenceOf, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { errorReason } from "../../base/async/failures.ts";
-import { levelOf } from "../../base/levels.ts";
-import { FIRST_LEVEL } from "../../base/stored_levels.ts";
+import { levelOf, SERVED_LEVEL } from "../../base/levels.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import { joined, phrase, sentence, type Text } from "../../base/text/sentence.ts";
 import { decodeMembership, encodeMembership, NO_MEMBERS, withLevel } from "../raft/membership.ts";
@@ -412,7 +411,7 @@ export class Bootstrap {
    */
   private plan(nodes: readonly NodeHello[]): BootstrapRecord {
     const ids = nodes.map(({ replicaId }) => replicaId).sort();
-    const level = Math.min(...ids.map((id) => this.options.levelOf(id) ?? FIRST_LEVEL));
+    const level = Math.min(...ids.map((id) => this.options.levelOf(id) ?? SERVED_LEVEL));
     const storedRecord = this.options.store.bootstrapRecord();
     const isSame = ids.join() === storedRecord?.membership.voters.join();
     if (storedRecord !== null && isSame && levelOf(storedRecord.membership) <= level) {

@@ -12,12 +12,11 @@ import {
   list,
   nullable,
   record,
-  since,
   text,
   whole,
 } from "../../base/encoding/codec.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { FIRST_LEVEL, OBSTACLES_LEVEL } from "../../base/stored_levels.ts";
+import { SERVED_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import { RunningTime } from "../../base/time/running_time.ts";
@@ -47,13 +46,8 @@ export const levelStateCodec = record({
   next: nullable(whole),
   /** Servers that do not support that level, or are not connected. */
   missing: list(record({ name: text, level: whole, connected: flag })),
-  /**
-   * The milliseconds until the level is raised. It is null while `missing` is not empty or
-   * `obstacle` is set.
-   */
+  /** The milliseconds until the level is raised. It is null while `missing` is not empty. */
   inMs: nullable(whole),
-  /** A description of stored data that prevents the next level, with advice. */
-  obstacle: since(OBSTACLES_LEVEL, nullable(text), null),
 });
 export type LevelState = Decoded<typeof levelStateCodec>;
 
@@ -83,12 +77,6 @@ const CHECK_INTERVAL_MS = 1_000;
 export class LevelService {
   /** Returns the participants other than the group's members, such as the brokers of a cluster. */
   otherParticipants: () => readonly Participant[] = () => [];
-  /**
-   * Describes stored data that prevents a raise from the current `level`, with advice. Returns null
-   * if there is none.
-   */
-  obstacle: (level: number) => string | null = () => null;
-  private loggedObstacle: string | null = null;
   /** The higher level that all servers support, and the time since which they have supported it. */
   private since: { readonly level: number; readonly ms: number } | null = null;
   private raising = false;
@@ -131,8 +119,8 @@ export class LevelService {
     if (nowMs < this.lastCheckMs + CHECK_INTERVAL_MS) return;
     this.lastCheckMs = nowMs;
     const replica = this.options.replica();
-    const level = replica?.isLeader ? this.commonLevel(replica) : FIRST_LEVEL;
-    if (replica === null || level <= replica.level || this.isBlocked(replica)) {
+    const level = replica?.isLeader ? this.commonLevel(replica) : 0;
+    if (replica === null || level <= replica.level) {
       this.since = null;
       return;
     }
@@ -144,34 +132,12 @@ export class LevelService {
     });
   }
 
-  /**
-   * Whether stored data (an "obstacle") prevents the raise. Each obstacle is logged once, because
-   * otherwise nobody might notice it.
-   */
-  private isBlocked({ level }: Replica): boolean {
-    const reason = this.obstacle(level);
-    if (reason !== null && reason !== this.loggedObstacle) {
-      this.options.logger.warn("the feature level cannot be raised", { reason });
-    }
-    this.loggedObstacle = reason;
-    return reason !== null;
-  }
-
-  /**
-   * Raises the level immediately. Throws `unsupported_version` or `unavailable` if a server or
-   * stored data prevents it.
-   */
+  /** Raises the level immediately. Throws `unsupported_version` or `unavailable` if a server prevents it. */
   private async raiseNow(replica: Replica): Promise<void> {
-    // A new leader may not have applied the entry that created an obstacle yet.
+    // A new leader may not have applied the registrations of all participants yet.
     if (this.state(replica).next !== null) await replica.readBarrier();
-    const { next, missing, obstacle } = this.state(replica);
+    const { next, missing } = this.state(replica);
     if (next === null) return;
-    if (obstacle !== null) {
-      throw new TrilogError(
-        "unsupported_version",
-        `Cannot raise the feature level to ${next}: ${obstacle}`,
-      );
-    }
     if (missing.length === 0) return await this.raiseTo(replica, this.commonLevel(replica));
     const state = describeBlockingServers(missing).join(", ");
     const code = missing.every((participant) => participant.connected)
@@ -203,7 +169,7 @@ export class LevelService {
   }
 
   private state(replica: Replica): LevelState {
-    const { level } = replica;
+    const level = Math.max(SERVED_LEVEL, replica.level);
     const participants = this.participants(replica);
     const common = this.commonLevel(replica);
     const isSupportedByAny = participants.some((participant) => participant.level > level);
@@ -213,11 +179,8 @@ export class LevelService {
       : participants.filter((participant) => !participant.connected || participant.level < next);
     const { since } = this;
     const waitedMs = since === null ? 0 : this.runningTime.nowMs() - since.ms;
-    const obstacle = next === null ? null : this.obstacle(level);
-    const inMs = common > level && obstacle === null
-      ? Math.max(0, Math.round(this.afterMs - waitedMs))
-      : null;
-    return { level, next, missing, inMs, obstacle };
+    const inMs = common > level ? Math.max(0, Math.round(this.afterMs - waitedMs)) : null;
+    return { level, next, missing, inMs };
   }
 
   private participants(replica: Replica): LevelState["missing"] {
@@ -227,13 +190,13 @@ export class LevelService {
     return [...members, ...this.otherParticipants()].map(({ name, replicaId }) => {
       const level = process.levelOfPeer(replicaId);
       const connected = level !== null && process.isConnected(replicaId);
-      return { name, level: level ?? FIRST_LEVEL, connected };
+      return { name, level: level ?? SERVED_LEVEL, connected };
     });
   }
 }
 
 /**
- * Describes why servers prevent a raise, such as `b3 supports only feature level 1`. The manager and
+ * Describes why servers prevent a raise, such as `b3 supports only feature level 9`. The manager and
  * the broker of a `trilog server` are two participants with one name, and share a line.
  */
 export function describeBlockingServers(missing: LevelState["missing"]): string[] {

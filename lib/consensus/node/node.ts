@@ -6,12 +6,11 @@
 
 import type { Timer } from "../../base/time/clock.ts";
 import { levelOf } from "../../base/levels.ts";
-import { FIRST_LEVEL } from "../../base/stored_levels.ts";
 import { limits } from "../../base/limits.ts";
 import { RateLimitedLog } from "../../base/logging/rate_limited_log.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
-import { NO_MEMBERS, withLevel } from "../raft/membership.ts";
+import { NO_MEMBERS, withoutLevel } from "../raft/membership.ts";
 import type { Membership, NodeInfo, RaftStatus } from "../raft/types.ts";
 import { compareGroups, type GroupDirectory, listGroups } from "../storage/directory/groups.ts";
 import { setAside } from "../storage/directory/identity.ts";
@@ -497,7 +496,7 @@ export class Node {
       identity: { cluster, group, replica: directory.replicaId },
       directory: groupDirectory(number),
       bootstrap: bootstrapRecord?.cluster === cluster
-        ? withLevel(bootstrapRecord.membership, FIRST_LEVEL)
+        ? withoutLevel(bootstrapRecord.membership)
         : NO_MEMBERS,
       segmentBytes,
       spareBytes,

@@ -251,6 +251,10 @@ export class SessionMachine implements StateMachine {
     return command && pack([CommandKind.timeStep, command]);
   }
 
+  migrate(from: number): void {
+    this.machine.migrate?.(from);
+  }
+
   query(query: Uint8Array): Packable {
     return this.machine.query(query);
   }

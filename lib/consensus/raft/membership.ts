@@ -101,6 +101,11 @@ export function withLevel({ level: _, ...membership }: Membership, level: number
   return level === FIRST_LEVEL ? membership : { ...membership, level };
 }
 
+/** Returns the base membership of a new log. Its first leader appends the level as an entry. */
+export function withoutLevel(membership: Membership): Membership {
+  return withLevel(membership, FIRST_LEVEL);
+}
+
 function hasSameMembers(left: Membership, right: Membership): boolean {
   const lists = ["voters", "outgoing", "learners", "learnersNext"] as const;
   return lists.every((list) => left[list].join() === right[list].join());

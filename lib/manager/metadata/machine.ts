@@ -48,7 +48,8 @@ import {
   levelOneGroupCommands,
   nextGroupGeneration,
   refuseFrozenGroupCommand,
-} from "./compat/frozen_groups.ts";
+} from "./migrations/frozen_groups.ts";
+import { renameReservedTopic } from "./migrations/reserved_topic.ts";
 import { jumpAfterCopy } from "./copy_jump.ts";
 import { skipVersions } from "./recovery_skip.ts";
 import { applyPlannedMoves, movePartition } from "./moves.ts";
@@ -188,6 +189,13 @@ export class MetadataMachine implements StateMachine {
       if (thrown instanceof TrilogError) return encodeRefusal(thrown);
       throw thrown;
     }
+  }
+
+  migrate(from: number): void {
+    if (!renameReservedTopic(this.current, from)) return;
+    this.revision += 1;
+    notify(this.placementListeners);
+    notify(this.userListeners);
   }
 
   /** Returns the response to a command whose request was refused conclusively below level 8, or null. */

@@ -17,7 +17,7 @@ import {
   decodeVersion1Requests,
   decodeVersion1Topics,
   levelOneGroupSections,
-} from "./compat/snapshot_sections.ts";
+} from "./migrations/snapshot_sections.ts";
 import { topicOrigin } from "../../protocol/backups/restore_origins.ts";
 import { topicOptions } from "../../protocol/topics/topic_options.ts";
 import { storedRequest } from "./requests.ts";

@@ -18,7 +18,7 @@ import {
 } from "../../protocol/mod.ts";
 import { outlivesTopic, type TopicOption } from "../../protocol/topics/topic_options.ts";
 import { type AuditEntry, type UserRecord, userRecord } from "../../protocol/users.ts";
-import { LevelOneGroupState } from "./compat/level_1_group_state.ts";
+import { LevelOneGroupState } from "./migrations/level_1_group_state.ts";
 import { RequestResults } from "./requests.ts";
 import { TopicChanges } from "./topic_changes.ts";
 import { COORDINATOR_TOPIC } from "../../protocol/jobs/work.ts";
@@ -255,6 +255,7 @@ type MutatingMethod =
   | "nextNumber"
   | "touch"
   | "noteDeletion"
+  | "renameTopic"
   | `set${string}`
   | `remove${"Broker" | "Topic" | "Group" | "TombstonesOf"}`;
 type ReadOnly<Part> = Part extends Map<infer Key, infer Value> ? ReadonlyMap<Key, Value>
@@ -406,6 +407,14 @@ export class MetadataState extends LevelOneGroupState {
   setTopic(topic: Topic): void {
     this.topicChanges.record(topic.name, this.version);
     this.storeTopic(topic);
+  }
+
+  /** Changes only the topic itself, and not the records that name it. */
+  renameTopic(topic: Topic, name: string): void {
+    this.setTopic({ ...topic, partitions: [] });
+    for (const partition of topic.partitions) this.addLoad(topic, partition, -1);
+    this.topics.delete(topic.name);
+    this.setTopic({ ...topic, name });
   }
 
   private storeTopic(topic: Topic): void {

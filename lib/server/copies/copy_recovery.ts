@@ -25,7 +25,6 @@ import { copyLog, firstMembership } from "../../consensus/storage/recovery/log_c
 import { RecoveryPlanner } from "../../consensus/storage/recovery/recovery_plan.ts";
 import { removeFilesAheadOfSegments } from "../../consensus/storage/recovery/torn_copy.ts";
 import { openSegmentLog } from "../../consensus/storage/segment_log.ts";
-import { COORDINATOR_TOPIC } from "../../protocol/mod.ts";
 import { readStoredCluster, type StoredCluster } from "./stored_cluster.ts";
 
 const SEGMENT_BYTES = 16 * 2 ** 20;
@@ -41,10 +40,7 @@ export function readLoneServer(manager: Disk): StoredCluster {
         "on its subdirectory manager. Otherwise start this server with an empty directory",
     );
   }
-  if (!cluster.usesReservedName) return cluster;
-  throw refusal(
-    `the topic ${COORDINATOR_TOPIC} keeps its feature level from rising. Delete it first`,
-  );
+  return cluster;
 }
 
 /**

@@ -4,8 +4,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { HIGHEST_LEVEL, levelOf } from "../../base/levels.ts";
-import { COPY_JUMP_LEVEL } from "../../base/stored_levels.ts";
+import { levelOf } from "../../base/levels.ts";
 import type { Logger } from "../../base/logging/logger.ts";
 import { labelledMetric } from "../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../base/metrics.ts";
@@ -13,13 +12,14 @@ import { shellWord } from "../../base/text/shell_words.ts";
 import type { Clock, Timer } from "../../base/time/clock.ts";
 import { isMarkedAsCopied, markAsCopied } from "../../consensus/storage/directory/copied_mark.ts";
 import { readIdentity } from "../../consensus/storage/directory/identity.ts";
-import { COPIED_FILE, LOCK_FILE } from "../../consensus/storage/directory/layout.ts";
+import { LOCK_FILE } from "../../consensus/storage/directory/layout.ts";
 import type { Disk } from "../../consensus/storage/disks/disk.ts";
 import { isCorrupt, unlessCorrupt } from "../../consensus/storage/recovery/corrupt_file.ts";
 import { removeFilesAheadOfSegments } from "../../consensus/storage/recovery/torn_copy.ts";
 import { COPY_CONSEQUENCES, COPY_RISKS } from "../../protocol/cluster/copy_consequences.ts";
 import { type CopyRecord, type FileStamp, readRun, type RunRecord, writeRun } from "./run_file.ts";
 import { type StartKind, startKindOf } from "./start_kind.ts";
+import { mayLackRunFile } from "../migrations/run_file.ts";
 import { readStoredCluster } from "./stored_cluster.ts";
 
 /** What the file system knows beyond the content of the files. */
@@ -41,7 +41,6 @@ export interface ServerRunOptions {
   readonly signs: CopySigns;
   /** Whether `--join` names another server. */
   readonly joinsOthers: boolean;
-  readonly maxLevel?: number | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -56,7 +55,7 @@ export class ServerRun {
 
   /**
    * Call it before any directory of the server is opened. It changes files only in a copy. Throws
-   * `data_directory_locked`, `disk_full`, or `invalid_argument` if `maxLevel` forbids the jump.
+   * `data_directory_locked` or `disk_full`.
    */
   constructor(private readonly options: ServerRunOptions) {
     const lock = options.manager.lock(LOCK_FILE);
@@ -75,8 +74,7 @@ export class ServerRun {
     this.lastCopy = last?.lastCopy ?? null;
     if (last !== null) this.kind = startKindOf(last, signs.stampOfRunFile());
     if (isMarkedAsCopied(manager)) return this.prepareJump();
-    // Below this level, a release that does not know the file `run` may have used the directory.
-    const hasOldSign = storedLevel < COPY_JUMP_LEVEL && signs.hasCopiedJournal();
+    const hasOldSign = mayLackRunFile(storedLevel) && signs.hasCopiedJournal();
     if (!(this.kind === "copy" || this.kind === "possible_copy" || hasOldSign)) return;
     const cluster = readStoredCluster(manager);
     if (cluster === null || cluster.others.length > 0) return;
@@ -84,7 +82,7 @@ export class ServerRun {
     if (joinsOthers && cluster.membership.voters.length === 0) return;
     // The servers in `--join` have either left the cluster, or joined it after the copy was made.
     const isCertain = this.kind === "copy" && !joinsOthers;
-    if (isCertain && cluster.level >= COPY_JUMP_LEVEL) return this.prepareJump();
+    if (isCertain) return this.prepareJump();
     this.isCopy = true;
     this.lastCopy = { atMs: Math.floor(clock.wallMs()), state: "suspected" };
     // A start that fails later, as on a port in use, has already removed the journal.
@@ -98,14 +96,7 @@ export class ServerRun {
 
   /** The manager's mark comes first, because the brokers' marks are written again while it exists. */
   private prepareJump(): void {
-    const { directory, manager, brokers, maxLevel = HIGHEST_LEVEL, clock, logger } = this.options;
-    if (maxLevel < COPY_JUMP_LEVEL) {
-      const reason = `making its copied data consistent needs feature level ${COPY_JUMP_LEVEL}. ` +
-        `Start it without that flag. If \`trilog recover\` was a mistake, delete ${directory}/` +
-        `manager/${COPIED_FILE} instead`;
-      const message = `Cannot start the server with --max-level ${maxLevel}: ${reason}`;
-      throw new TrilogError("invalid_argument", message);
-    }
+    const { directory, manager, brokers, clock, logger } = this.options;
     for (const disk of [manager, ...brokers]) {
       markAsCopied(disk);
       removeFilesAheadOfSegments(disk);

@@ -3,11 +3,10 @@
  * any change, and as far as it is intact, because a copy may be torn.
  */
 
-import { COORDINATOR_LEVEL, FIRST_LEVEL } from "../../base/stored_levels.ts";
 import { AppliedState } from "../../consensus/multiraft/applied_state.ts";
 import { restoreState } from "../../consensus/multiraft/snapshots/state_stream.ts";
 import { SessionMachine } from "../../consensus/node/sessions.ts";
-import { NO_MEMBERS, withLevel } from "../../consensus/raft/membership.ts";
+import { NO_MEMBERS, withoutLevel } from "../../consensus/raft/membership.ts";
 import type { Membership } from "../../consensus/raft/types.ts";
 import { compareGroups } from "../../consensus/storage/directory/groups.ts";
 import { readIdentity } from "../../consensus/storage/directory/identity.ts";
@@ -16,7 +15,6 @@ import { DamagedLog } from "../../consensus/storage/recovery/damaged_log.ts";
 import { openSnapshotFile } from "../../consensus/storage/snapshots/snapshot_format.ts";
 import { MetadataMachine } from "../../manager/metadata/machine.ts";
 import { serverOf } from "../../manager/metadata/placement.ts";
-import { COORDINATOR_TOPIC } from "../../protocol/mod.ts";
 
 export interface StoredCluster {
   /** The name of this server. */
@@ -25,8 +23,6 @@ export interface StoredCluster {
   readonly membership: Membership;
   /** The sorted names of the other managers, and of the brokers that belong to other servers. */
   readonly others: readonly string[];
-  /** Whether a topic has the name of the internal one, which keeps the cluster at the first level. */
-  readonly usesReservedName: boolean;
 }
 
 /** Returns null if the manager has no cluster or no log. Throws `corrupt` if its identity is. */
@@ -42,7 +38,7 @@ export function readStoredCluster(disk: Disk): StoredCluster | null {
     using reader = openSnapshotFile(logDir, log.checkpoint.last);
     restoreState(machine, reader.parts());
   }
-  const membership = withLevel(identity.founding?.membership ?? NO_MEMBERS, FIRST_LEVEL);
+  const membership = withoutLevel(identity.founding?.membership ?? NO_MEMBERS);
   const empty = { last: { index: 0, term: 0 }, timeMs: 0, membership };
   const state = new AppliedState(machine, log.checkpoint ?? empty);
   const next = state.index + 1;
@@ -61,7 +57,5 @@ export function readStoredCluster(disk: Disk): StoredCluster | null {
     level: state.level,
     membership: state.meta.membership,
     others: [...new Set(servers)].filter((server) => server !== name).sort(),
-    usesReservedName: state.level < COORDINATOR_LEVEL &&
-      metadata.state.topics.has(COORDINATOR_TOPIC),
   };
 }

@@ -27,7 +27,7 @@ import {
   joinGroup,
   leaveGroup,
   releasePartitions,
-} from "../../../lib/manager/metadata/compat/single_member_commands.ts";
+} from "../../../lib/manager/metadata/migrations/single_member_commands.ts";
 import {
   isBalanced,
   rebalanceGroups,

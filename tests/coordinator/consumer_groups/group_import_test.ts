@@ -12,7 +12,7 @@ import type { GroupCommand } from "../../../lib/manager/metadata/groups/group_st
 import {
   joinGroup,
   leaveGroup,
-} from "../../../lib/manager/metadata/compat/single_member_commands.ts";
+} from "../../../lib/manager/metadata/migrations/single_member_commands.ts";
 import {
   createCoordinatorTopicMethod,
   deleteGroupMethod,

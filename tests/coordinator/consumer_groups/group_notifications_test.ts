@@ -6,7 +6,7 @@ import {
   joinGroup,
   leaveGroup,
   releasePartitions,
-} from "../../../lib/manager/metadata/compat/single_member_commands.ts";
+} from "../../../lib/manager/metadata/migrations/single_member_commands.ts";
 import { type Cluster, clusterOf, joining } from "../../manager/metadata/fixture.ts";
 
 const MEMBERS = 50;

@@ -19,7 +19,7 @@ import {
 import {
   joinGroup,
   leaveGroup,
-} from "../../../lib/manager/metadata/compat/single_member_commands.ts";
+} from "../../../lib/manager/metadata/migrations/single_member_commands.ts";
 import { reserveGeneration } from "../../../lib/manager/metadata/groups/groups.ts";
 import { clusterOf, joining, joinRequest } from "../../manager/metadata/fixture.ts";
 import { KafkaMembers } from "../../manager/kafka_group_fixture.ts";

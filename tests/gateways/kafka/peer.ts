@@ -78,7 +78,6 @@ export const HOST: KafkaHost = {
   clusterId: () => null,
   topicOf: () => undefined,
   served: () => undefined,
-  upgradeFromLevel1: () => Promise.resolve(),
   hasConnection: () => true,
   hasFailedDial: () => false,
   allows: () => true,

@@ -12,7 +12,7 @@ import {
   decodeCommandResult,
   encodeCommand,
 } from "../../../lib/manager/metadata/command.ts";
-import type { joinGroup } from "../../../lib/manager/metadata/compat/single_member_commands.ts";
+import type { joinGroup } from "../../../lib/manager/metadata/migrations/single_member_commands.ts";
 import { MetadataMachine } from "../../../lib/manager/metadata/machine.ts";
 import {
   type PartitionReport,

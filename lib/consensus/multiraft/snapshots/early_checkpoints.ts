@@ -14,8 +14,6 @@ import type { MaintenancePacer } from "./maintenance_pacer.ts";
 export interface EarlyCheckpointPolicy {
   /** The log since the last checkpoint may grow to this size, however small the state is. */
   readonly minLogBytes: number;
-  /** Below this feature level, snapshots omit state that a replay rebuilds, so none is taken early. */
-  readonly minLevel?: number;
   /** Returns a cheap measure of the state's size, in any unit. It shows when the state has shrunk. */
   readonly stateSize?: () => number;
   /** Is called when a state is frozen, also for a checkpoint that is not early. */
@@ -30,7 +28,6 @@ export interface EarlyCheckpointOptions extends EarlyCheckpointPolicy {
   readonly clock: Clock;
   readonly pacer: MaintenancePacer;
   readonly appliedIndex: () => Index;
-  readonly level: () => number;
   readonly status: () => Pick<RaftStatus, "progress">;
   /** Returns whether every entry that the replica has received is in the log's files. */
   readonly isWritten: () => boolean;
@@ -124,7 +121,7 @@ export class EarlyCheckpoints {
   /** The bytes that a checkpoint at a stop would save the next start, or 0 if it is not worth it. */
   get bytesSavedByStop(): number {
     const { checkpoints, minLogBytes, hasBackdatedEntries } = this.options;
-    if (!this.hasLevel() || !this.mayRoll() || hasBackdatedEntries()) return 0;
+    if (!this.mayRoll() || hasBackdatedEntries()) return 0;
     const bytes = checkpoints.replayedBytes + (this.hasShrunk() ? checkpoints.newestBytes : 0);
     const minBytes = Math.max(
       STOP_FRACTION * minLogBytes,
@@ -143,13 +140,9 @@ export class EarlyCheckpoints {
 
   private isDue(): boolean {
     const { checkpoints, appliedIndex } = this.options;
-    if (this.isStopped || checkpoints.isUnfinished || !this.hasLevel()) return false;
+    if (this.isStopped || checkpoints.isUnfinished) return false;
     if (appliedIndex() <= checkpoints.newestIndex) return false;
     return checkpoints.replayedBytes > this.thresholdBytes || this.keepsLongLog || this.isOversized;
-  }
-
-  private hasLevel(): boolean {
-    return this.options.level() >= (this.options.minLevel ?? 0);
   }
 
   private get mayShrink(): boolean {

@@ -1,6 +1,6 @@
 /**
  * At feature level 1 the managers store the consumer groups. This module imports those groups into
- * a coordinator partition. The managers' side of the import is in `../../../server/compat/manager/group_forwarding.ts`.
+ * a coordinator partition. The managers' side of the import is in `../../../server/groups/group_forwarding.ts`.
  */
 
 import type { ManagerRequests } from "../../../protocol/access/delegation.ts";

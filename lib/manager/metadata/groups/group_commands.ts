@@ -3,7 +3,7 @@
  * apply them, as do the managers at feature level 1.
  */
 
-import { singleMemberCommands } from "../compat/single_member_commands.ts";
+import { singleMemberCommands } from "../migrations/single_member_commands.ts";
 import { expelMany, joinMembers, leaveMembers, releaseMany } from "./group_batches.ts";
 import { downgradeGroup, joinClassicMember, upgradeGroup } from "./group_migration.ts";
 import { deleteGroup, expireGroups, removeGroupTopic } from "./group_removal.ts";

@@ -32,7 +32,7 @@ import { topicOf } from "../../../client/topic_metadata.ts";
 import { KafkaMembers } from "../../../manager/kafka_group_fixture.ts";
 import { Applier } from "../../../partition/support.ts";
 import { dispatch, HOST, PEER } from "../peer.ts";
-import { forwardedOffsets } from "../../../../lib/broker/compat/offset_forwarding.ts";
+import { forwardedOffsets } from "../../../../lib/broker/links/offset_forwarding.ts";
 
 const PARTITIONS = 6;
 const LEADERLESS = { raftGroupId: "p", replicas: [], leader: null, leaderTerm: 0 };

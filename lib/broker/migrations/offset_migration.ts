@@ -5,9 +5,6 @@
  * message partition deletes the offsets after all coordinators have fetched theirs.
  */
 
-import { TrilogError } from "../../base/errors.ts";
-import { COORDINATOR_LEVEL } from "../../base/stored_levels.ts";
-import { raiseLevel, requireLevel } from "../feature_level.ts";
 import { coordinatorPartitionOfOwner, type Owner } from "../links/offset_owners.ts";
 import type { CommittedOffsets } from "../links/committed_offsets.ts";
 import type { CoordinatorLink } from "../links/coordinator_link.ts";
@@ -21,31 +18,21 @@ import { encodeCommand } from "../../partition/commands.ts";
 import {
   coordinatorOffsetMethod,
   type exportOffsetsMethod,
+  type PartitionProgress,
   type RequestOf,
   type ResponseOf,
 } from "../../protocol/mod.ts";
 import { partitionRefOf } from "../../partition/replica/served_replica.ts";
-import { usesCoordinators } from "./partition_offsets.ts";
 
-/**
- * Returns the offsets that belong to the coordinator partition in the request. It first raises the
- * partition's feature level, so that the partition accepts no further offset commits.
- */
+/** Returns the offsets that belong to the coordinator partition in the request. */
 export async function offsetsForMigration(
   partition: ServedPartition,
   { coordinatorPartition }: RequestOf<typeof exportOffsetsMethod>,
-  coordinators: CoordinatorLink,
 ): Promise<ResponseOf<typeof exportOffsetsMethod>> {
-  const { replica, machine, label } = partition;
-  if (!usesCoordinators(partition)) await coordinators.prepare();
+  const { replica, machine } = partition;
   partition.requireLeader("migrate the committed offsets of");
-  await raiseLevel(partition, COORDINATOR_LEVEL, coordinators);
+  // The barrier follows the raise of the level, after which the partition commits no offset.
   await replica.readBarrier();
-  if (!usesCoordinators(partition)) {
-    const reason = "the partition has not reached the cluster's feature level yet";
-    const message = `Cannot migrate the committed offsets of ${label}: ${reason}`;
-    throw new TrilogError("unavailable", message);
-  }
   const { unmigratedOffsetTables } = machine;
   const isRequested = (owner: Owner) => coordinatorPartitionOfOwner(owner) === coordinatorPartition;
   return {
@@ -59,12 +46,15 @@ export async function offsetsForMigration(
  * the partition with the `drop_positions` command. This also migrates offsets that no client ever
  * requests.
  */
-async function migrate(
+export async function migrateOffsets(
   partition: ServedPartition,
   coordinators: CoordinatorLink,
 ): Promise<void> {
-  const { replica, machine: { unmigratedOffsetTables } } = partition;
-  if (unmigratedOffsetTables === null || !usesCoordinators(partition)) return;
+  const { replica, machine } = partition;
+  // A new leader may not have applied the last offsets yet, which the command would delete too.
+  await replica.readBarrier();
+  const { unmigratedOffsetTables } = machine;
+  if (unmigratedOffsetTables === null) return;
   const coordinatorPartitions = new Set([
     ...[...unmigratedOffsetTables.groups.generations()].map(([group]) =>
       coordinatorPartitionOf(group)
@@ -81,19 +71,6 @@ async function migrate(
 }
 
 /**
- * Migrates a partition's offsets immediately. Throws `unavailable` if the partition is still at
- * feature level 1.
- */
-export async function migrateForBackup(
-  partition: ServedPartition,
-  coordinators: CoordinatorLink,
-): Promise<void> {
-  if (partition.machine.unmigratedOffsetTables === null) return;
-  await requireLevel(partition, COORDINATOR_LEVEL, coordinators, "use");
-  await migrate(partition, coordinators);
-}
-
-/**
  * Returns the committed offsets that are still stored in the partitions that this broker leads. The
  * periodic task that removes the offsets of deleted groups uses the result.
  */
@@ -105,7 +82,8 @@ export function unmigratedOffsets(
   const unmigrated = ledPartitions.filter(({ machine }) => machine.unmigratedOffsetTables !== null);
   return {
     prepare: () => ledPartitions.length === 0 ? Promise.resolve() : coordinators.prepare(),
-    migrate: () => Promise.all(unmigrated.map((partition) => migrate(partition, coordinators))),
+    migrate: () =>
+      Promise.all(unmigrated.map((partition) => migrateOffsets(partition, coordinators))),
     *storedOffsets() {
       for (const partition of unmigrated) {
         const { unmigratedOffsetTables } = partition.machine;
@@ -119,4 +97,18 @@ export function unmigratedOffsets(
       }
     },
   };
+}
+
+/**
+ * Removes the groups for which a coordinator reports no offset only because the partition itself
+ * still stores it.
+ */
+export function withoutUnmigratedGroups(
+  { machine }: ServedPartition,
+  groups: PartitionProgress["groups"],
+): PartitionProgress["groups"] {
+  const unmigrated = new Set(
+    machine.unmigratedOffsetTables?.groups.list().map(({ group }) => group),
+  );
+  return groups.filter(({ group, offset }) => offset !== null || !unmigrated.has(group));
 }

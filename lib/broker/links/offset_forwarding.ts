@@ -1,10 +1,9 @@
 /**
- * This module serves offset requests that clients send to the leader of a message partition.
- * Clients of earlier releases always do so, and current clients do so at feature level 1. From
- * feature level 2 on, the leader forwards the requests to the coordinators.
+ * A client that cannot reach a coordinator in time sends its offset requests to the leader of the
+ * message partition, which forwards them.
  */
 
-import type { CommittedOffsets } from "../links/committed_offsets.ts";
+import type { CommittedOffsets } from "./committed_offsets.ts";
 import type { ServedPartition } from "../served_partition.ts";
 import type { GroupOffsets } from "../../coordinator/consumer_groups/offset_service.ts";
 

@@ -1,21 +1,23 @@
 /**
- * This module runs the group coordinators inside a manager. They coordinate consumer groups while the
- * cluster is at feature level 1. From feature level 2 on they are idle, and `group_forwarding.ts`
- * forwards group requests to the coordinator partitions.
+ * The managers serve the methods of consumer groups, and forward nearly every request to a coordinator
+ * partition (`group_forwarding.ts`). The coordinators here never lead. They only answer reads until
+ * the coordinator partitions exist, which a read must not depend on.
  */
 
-import { ResponseThrottle } from "../../../base/load/response_throttle.ts";
-import { NativeGroupCoordinator } from "../../../coordinator/consumer_groups/native_group_coordinator.ts";
-import { ClassicGroupCoordinator } from "../../../coordinator/consumer_groups/classic_group_coordinator.ts";
-import type { ExtensionContext } from "../../../manager/extension.ts";
+import { ResponseThrottle } from "../../base/load/response_throttle.ts";
+import { NativeGroupCoordinator } from "../../coordinator/consumer_groups/native_group_coordinator.ts";
+import { ClassicGroupCoordinator } from "../../coordinator/consumer_groups/classic_group_coordinator.ts";
+import type { ExtensionContext } from "../../manager/extension.ts";
+import { serveGroupExport } from "../migrations/group_export.ts";
 import { GroupForwarder } from "./group_forwarding.ts";
 
-export class LevelOneGroups {
+export class ManagerGroups {
   private readonly groups: NativeGroupCoordinator;
   private readonly kafkaGroups: ClassicGroupCoordinator;
 
   constructor(options: ExtensionContext) {
     const { clock, gate, groupRetentionMs, responseThrottle } = options;
+    serveGroupExport(options);
     const context = new GroupForwarder(options).newContext();
     // Kafka groups have a separate throttle, so that new members do not wait behind status
     // requests.

@@ -1,52 +1,35 @@
 /**
- * This module handles the move of consumer groups from the managers to the coordinator partitions.
- * At feature level 1 the managers coordinate groups. From feature level 2 on, each coordinator
- * partition imports its groups from the managers, and the managers forward group requests to it.
- * Forwarding is permanent, because clients of earlier releases always send their group requests to
- * the managers.
+ * The managers forward group requests to the coordinator partitions. Clients send them here while
+ * those partitions do not exist, and always if the audit log must record the request.
  */
 
-import { toTrilogError, TrilogError } from "../../../base/errors.ts";
-import { COORDINATOR_LEVEL } from "../../../base/stored_levels.ts";
-import { limits } from "../../../base/limits.ts";
-import type { Call } from "../../../consensus/net/rpc.ts";
-import { principalName } from "../../../protocol/access/access.ts";
-import { requesterOf } from "../../../protocol/access/delegation.ts";
-import { callCoordinators } from "../../../client/consumer/group_requests.ts";
-import { coordinatorPartitionOf } from "../../../client/connection/coordinators.ts";
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { limits } from "../../base/limits.ts";
+import type { Call } from "../../consensus/net/rpc.ts";
+import { principalName } from "../../protocol/access/access.ts";
+import { requesterOf } from "../../protocol/access/delegation.ts";
+import { callCoordinators } from "../../client/consumer/group_requests.ts";
 import type {
   GroupContext,
   GroupLeadership,
   ServeGroups,
-} from "../../../coordinator/consumer_groups/context.ts";
-import type { AnyCommand } from "../../../manager/metadata/command.ts";
-import { deleteGroup } from "../../../manager/metadata/groups/group_removal.ts";
-import { GENERATIONS, reserveGeneration } from "../../../manager/metadata/groups/groups.ts";
-import {
-  encodeGroupForImport,
-  forgetGroups,
-} from "../../../manager/metadata/compat/frozen_groups.ts";
-import { type MetadataState, sortedValues } from "../../../manager/metadata/state.ts";
+} from "../../coordinator/consumer_groups/context.ts";
+import type { AnyCommand } from "../../manager/metadata/command.ts";
+import { deleteGroup } from "../../manager/metadata/groups/group_removal.ts";
+import { reserveGeneration } from "../../manager/metadata/groups/groups.ts";
+import { type MetadataState } from "../../manager/metadata/state.ts";
 import {
   COORDINATOR_TOPIC,
   deleteGroupMethod,
-  type ExportedGroups,
-  exportGroupsMethod,
   type GroupAssignment,
   groupHeartbeatMethod,
   type GroupHeartbeatRequest,
-  groupsImportedMethod,
   type Method,
   reserveGenerationMethod,
-} from "../../../protocol/mod.ts";
-import { requireLogin, serve } from "../../../protocol/calls.ts";
-import type { ExtensionContext } from "../../../manager/extension.ts";
-import { RESPONSE_MARGIN_MS } from "../../../manager/leadership.ts";
-
-/** The target size of one chunk of imported groups. A single group may take up to 1 MiB. */
-const CHUNK_BYTES = 256 * 1024;
-/** The maximum number of imported groups that one command deletes from the managers' state. */
-const MAX_GROUPS_PER_DELETE = 1_000;
+} from "../../protocol/mod.ts";
+import { requireLogin, serve } from "../../protocol/calls.ts";
+import type { ExtensionContext } from "../../manager/extension.ts";
+import { RESPONSE_MARGIN_MS } from "../../manager/leadership.ts";
 
 /** The commands that are recorded in the audit log, by method name. */
 const auditedCommands: ReadonlyMap<string, AnyCommand> = new Map<string, AnyCommand>([
@@ -55,19 +38,7 @@ const auditedCommands: ReadonlyMap<string, AnyCommand> = new Map<string, AnyComm
 ]);
 
 export class GroupForwarder {
-  constructor(private readonly options: ExtensionContext) {
-    const { rpc, groupRetentionMs: retentionMs } = options;
-    serve(
-      rpc,
-      exportGroupsMethod,
-      ({ coordinatorPartition, after }) => this.exportChunk(coordinatorPartition, after),
-      "peers",
-    );
-    serve(rpc, groupsImportedMethod, async ({ coordinatorPartition }) => {
-      await this.deleteImported(coordinatorPartition);
-      return { retentionMs };
-    }, "peers");
-  }
+  constructor(private readonly options: ExtensionContext) {}
 
   /** Returns the context in which the group coordinators run on this manager. */
   newContext(): GroupContext {
@@ -84,41 +55,18 @@ export class GroupForwarder {
     };
   }
 
-  /**
-   * Whether this manager has applied a feature level at which the coordinator partitions manage the
-   * groups.
-   */
-  private get haveGroupsMoved(): boolean {
-    return this.options.leadership.level >= COORDINATOR_LEVEL;
-  }
-
-  /**
-   * Whether coordinator partitions may already have imported groups. If so, a request that has been
-   * waiting must not be answered from this manager's state, which may be out of date.
-   */
-  private get mayBeImported(): boolean {
-    return this.haveGroupsMoved && this.options.machine.state.topics.has(COORDINATOR_TOPIC);
-  }
-
-  /**
-   * Returns a view of this manager's leadership. Its term is null once the groups have moved, so
-   * that the manager's group coordinators stop acting as the leader.
-   */
+  /** Returns a leadership without a term, so that the manager's coordinators change no group. */
   private newLeadership(): GroupLeadership {
-    const { leadership } = this.options;
-    const termOf = () => this.haveGroupsMoved ? null : leadership.term;
+    const { leadership, machine } = this.options;
     return {
-      get term() {
-        return termOf();
-      },
-      onChange: (listener) => leadership.onChange(listener),
+      term: null,
+      onChange: () => {},
       require: (operation) => {
         leadership.require(operation);
-        if (!this.mayBeImported) return;
-        throw new TrilogError(
-          "unavailable",
-          `Cannot ${operation}: groups have moved from the managers to the coordinator partitions`,
-        );
+        // A request that has been waiting must not be answered from a state that is out of date.
+        if (!machine.state.topics.has(COORDINATOR_TOPIC)) return;
+        const reason = "groups have moved from the managers to the coordinator partitions";
+        throw new TrilogError("unavailable", `Cannot ${operation}: ${reason}`);
       },
       run: (...args) => leadership.run(...args),
       barrier: (...args) => leadership.barrier(...args),
@@ -129,23 +77,16 @@ export class GroupForwarder {
   }
 
   private readonly serve: ServeGroups = (method, run, reach) => {
-    serve(this.options.rpc, method, (request, call: Call) => {
-      if (this.haveGroupsMoved) return this.answerAfterMove(method, run, request, call);
-      const response = run(request, call);
-      if (!method.isRead) return response;
-      // If the groups moved during the read, the result may be older than the coordinator
-      // partition's state.
-      const unlessMoved = () =>
-        this.haveGroupsMoved ? this.answerAfterMove(method, run, request, call) : response;
-      return response.then(unlessMoved, unlessMoved);
-    }, reach);
+    serve(
+      this.options.rpc,
+      method,
+      (request, call: Call) => this.answer(method, run, request, call),
+      reach,
+    );
   };
 
-  /**
-   * Answers a request after the groups have moved. This is not an async function, because that
-   * would keep the request in memory during a long poll.
-   */
-  private answerAfterMove<Request, Reply>(
+  /** An async function would keep the request in memory during a long poll. */
+  private answer<Request, Reply>(
     method: Method<Request, Reply>,
     run: (request: Request, call: Call) => Promise<Reply>,
     request: Request,
@@ -231,50 +172,6 @@ export class GroupForwarder {
     if (operation === null) return null;
     const { requestId } = request as { readonly requestId: string };
     return (outcome) => leadership.recordInAuditLog(call, operation, outcome, requestId);
-  }
-
-  private async exportChunk(coordinatorPartition: number, after: string): Promise<ExportedGroups> {
-    await this.requireMoved();
-    const { groups, kafkaGroups, counters } = this.options.machine.state;
-    const generation = counters.get(GENERATIONS) ?? 1;
-    const chunk: Uint8Array[] = [];
-    let last: string | null = null;
-    let bytes = 0;
-    for (const group of sortedValues(groups)) {
-      if (group.name <= after || coordinatorPartitionOf(group.name) !== coordinatorPartition) {
-        continue;
-      }
-      const packed = encodeGroupForImport(group, kafkaGroups.get(group.name) ?? null);
-      bytes += packed.length;
-      if (last !== null && bytes > CHUNK_BYTES) return { generation, groups: chunk, last };
-      chunk.push(packed);
-      last = group.name;
-    }
-    return { generation, groups: chunk, last: null };
-  }
-
-  /**
-   * Throws unless the log entry that raised the feature level is committed. Until then other
-   * managers may still change the groups.
-   */
-  private async requireMoved(): Promise<void> {
-    await this.options.leadership.barrier();
-    if (this.haveGroupsMoved) return;
-    const reason = "the cluster is not at feature level 2 yet";
-    throw new TrilogError("unavailable", `Cannot export groups: ${reason}`);
-  }
-
-  private async deleteImported(coordinatorPartition: number): Promise<void> {
-    await this.requireMoved();
-    const { leadership, machine } = this.options;
-    const names = [...machine.state.groups.keys()].filter((name) =>
-      coordinatorPartitionOf(name) === coordinatorPartition
-    );
-    for (let start = 0; start < names.length; start += MAX_GROUPS_PER_DELETE) {
-      await leadership.run(forgetGroups, {
-        groups: names.slice(start, start + MAX_GROUPS_PER_DELETE),
-      });
-    }
   }
 }
 
