@@ -6,8 +6,6 @@
 
 import { createHash } from "node:crypto";
 import { join } from "@std/path";
-import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
-import { NINTH_LEVEL } from "../../lib/base/stored_levels.ts";
 import { temporaryDirectory } from "../support/surroundings.ts";
 import { findProgram, outputOf } from "../../tools/harness/programs.ts";
 import { sharedFolder } from "../../tools/harness/shared_folders.ts";
@@ -47,7 +45,10 @@ export const LEVEL_7_RELEASE = "e14d7d36";
  */
 export const LEVEL_8_RELEASE = "288c9256";
 
-/** Release 0.10.0, whose servers support the feature levels up to 9. */
+/**
+ * Release 0.10.0, whose servers support the feature levels up to 9. The commit 6d676d5e has the same
+ * formats and interfaces, so this record covers it too.
+ */
 export const LEVEL_9_RELEASE = "925e062e";
 
 /** All releases, oldest first. Each has a folder with its name in this directory. */
@@ -64,11 +65,11 @@ export const RELEASES = [
   LEVEL_9_RELEASE,
 ] as const;
 
-/**
- * The last release with a lower feature level than this build's. A later one differs little from
- * this build, so an upgrade from it shows less.
- */
-export const PREVIOUS_RELEASE = HIGHEST_LEVEL > NINTH_LEVEL ? LEVEL_9_RELEASE : LEVEL_8_RELEASE;
+/** The release whose feature level this build still serves. */
+export const PREVIOUS_RELEASE = LEVEL_9_RELEASE;
+
+/** The last commit of that release, whose programs must work with this build. */
+export const PREVIOUS_COMMIT = "6d676d5e";
 
 /** Returns whether this repository contains a commit. A shallow clone may not. */
 export function hasSources(commit: string): boolean {

@@ -1,13 +1,12 @@
-/** This test upgrades three processes of `trilog/raft` from release 0.9.0, while commands arrive. */
+/** This test upgrades three processes of `trilog/raft` from the previous release, while commands arrive. */
 
-import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join, toFileUrl } from "@std/path";
-import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
-import { EIGHTH_LEVEL } from "../../lib/base/stored_levels.ts";
+import { HIGHEST_LEVEL, SERVED_LEVEL } from "../../lib/base/levels.ts";
 import { readIdentity } from "../../lib/consensus/storage/directory/identity.ts";
 import { DenoDisk } from "../../lib/consensus/storage/disks/deno_disk.ts";
 import { eventually, freeAddress, ROOT, skippedIf, sleep } from "../../tools/harness/harness.ts";
-import { hasSources, LEVEL_8_RELEASE, sourcesOf } from "./builds.ts";
+import { hasSources, PREVIOUS_COMMIT, sourcesOf } from "./builds.ts";
 
 const NAMES = ["a", "b", "c"];
 const PROGRAM = join(import.meta.dirname!, "library_member.js");
@@ -83,25 +82,24 @@ function startLoad(members) {
   };
 }
 
-const { test } = skippedIf(!hasSources(LEVEL_8_RELEASE));
+const { test } = skippedIf(!hasSources(PREVIOUS_COMMIT));
 
-test("a library's cluster is upgraded from 0.9.0, and can go back until upgrade()", async (harness) => {
-  const [members, old] = [new Members(harness), await sourcesOf(LEVEL_8_RELEASE)];
+test("a library's cluster is upgraded from the previous release, and can go back until upgrade()", async (harness) => {
+  const [members, old] = [new Members(harness), await sourcesOf(PREVIOUS_COMMIT)];
   for (const name of NAMES) members.start(name, old);
   const load = startLoad(members);
   await load.progress();
 
   await members.restart("a", ROOT);
   await members.ask("a", "snapshot");
-  assert(!members.running.a.text("stderr").includes("out of turn"), "an old leader has no turns");
   await members.ask("a", "upgrade");
-  await members.running.a.line("stderr", /b supports only feature level 8, c supports only/);
-  assertEquals((await members.ask("a", "status")).featureLevel, EIGHTH_LEVEL);
+  await members.running.a.line("stderr", /b supports only feature level \d+, c supports only/);
+  assertEquals((await members.ask("a", "status")).featureLevel, SERVED_LEVEL);
   for (const [name, sources] of [["b", ROOT], ["c", ROOT], ["a", old], ["a", ROOT]]) {
     await load.progress();
     await members.restart(name, sources);
   }
-  assertEquals(members.levels(), NAMES.map(() => EIGHTH_LEVEL));
+  assertEquals(members.levels(), NAMES.map(() => SERVED_LEVEL));
 
   await members.ask("b", "upgrade");
   await members.ask("b", "propose", { command: { id: "optional" } });

@@ -1,6 +1,6 @@
 /**
- * This script creates the fixtures of a release, which are the data that its servers stored, their
- * responses, and its client library.
+ * This script creates the fixtures of a release, which are the data that its servers stored and
+ * their responses.
  *
  *     git worktree add /tmp/release COMMIT && (cd /tmp/release && deno task compile)
  *     deno run -A --no-check tests/releases/make.ts /tmp/release COMMIT
@@ -406,7 +406,6 @@ try {
     store: await makeNodes("kv", 40, entries, STORE),
   };
   await makeRaft(raft);
-  Deno.copyFileSync(client, join(work, "kept", "client.js"));
   Deno.writeTextFileSync(join(out, "answers.json"), `${JSON.stringify(answers)}\n`);
   Deno.writeFileSync(join(out, "stored"), packFolder(join(work, "kept")));
 } finally {

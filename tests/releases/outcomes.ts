@@ -1,13 +1,12 @@
 /**
- * This script records the behaviour of commands that scripts can rely on in `COMMIT/outcomes.diff`,
+ * This script records the behaviour of commands that scripts can rely on in `interface/outcomes.txt`,
  * one item per line. The items are the keys of the `--json` output and the exit statuses, which it
  * finds by running the commands on a small cluster. `SOURCE` is a checkout of the release in which
  * `deno task compile` has run. Its servers use the ports from `PORT` upwards.
  *
- *     deno run -A --no-check tests/releases/outcomes.ts SOURCE COMMIT PORT
+ *     deno run -A --no-check tests/releases/outcomes.ts SOURCE PORT
  */
 
-import { assert } from "@std/assert";
 import { join } from "@std/path";
 import { eventually, type Harness, withHarness } from "../../tools/harness/harness.ts";
 import { type Environment, Findings, type Runner } from "./findings.ts";
@@ -19,7 +18,7 @@ import {
   type ServedQueue,
   serveQueue,
 } from "./operating.ts";
-import { readRecord, writeRecord } from "./records.ts";
+import { writeRecord } from "./records.ts";
 import { namesOf } from "./surface.ts";
 import { commandsOf } from "../../tools/harness/checkout_commands.ts";
 
@@ -235,21 +234,6 @@ async function recordFiles(findings: Findings, folder: string): Promise<void> {
   await findings.json("sim", ["--seed", "1"]);
 }
 
-/** The outcomes of releases that were bugs, each with the reason why it was changed. */
-const CORRECTED: Readonly<Record<string, string>> = {
-  "exit cluster status, a broker is dead: 0": "scripts took a cluster in trouble for a healthy one",
-  "exit cluster status, no majority: 0": "scripts took the last known state for the present one",
-  "exit cluster backup, the file exists: 0": "an earlier backup was replaced unasked",
-};
-
-/** Returns the outcomes of a release that this build no longer has. */
-export function missingOf(release: string, present: ReadonlySet<string>): string[] {
-  const lines = readRecord(release, "outcomes");
-  assert(lines.length > 350);
-  return lines.filter((line) => !present.has(line) && !(line in CORRECTED))
-    .map((line) => `${release}: ${line}`);
-}
-
 /** Returns a runner that starts a process of a checkout for each command. */
 export function processes(harness: Harness): Runner {
   return {
@@ -270,8 +254,8 @@ export function processes(harness: Harness): Runner {
 }
 
 if (import.meta.main) {
-  const [source, release] = [Deno.realPathSync(Deno.args[0]), Deno.args[1]];
-  let next = Number(Deno.args[2]);
+  const source = Deno.realPathSync(Deno.args[0]);
+  let next = Number(Deno.args[1]);
   await withHarness(async (harness) => {
     const lines = await outcomesOf({
       runner: processes(harness),
@@ -280,7 +264,7 @@ if (import.meta.main) {
       folder: harness.temporaryDirectory(),
       freePort: () => next++,
     });
-    writeRecord(release, "outcomes", lines);
+    writeRecord("outcomes", lines);
   }, join(source, "dist", "trilog"));
   Deno.exit(0);
 }

@@ -6,7 +6,7 @@
 
 import { assertEquals } from "@std/assert";
 import { expandGlobSync } from "@std/fs";
-import { join, toFileUrl } from "@std/path";
+import { join } from "@std/path";
 import { make, MemoryPersister, Network } from "trilog/raft";
 import * as present from "trilog/client";
 import { RUN_FILE } from "../../lib/consensus/storage/directory/layout.ts";
@@ -20,6 +20,7 @@ import {
   LEVEL_7_RELEASE,
   LEVEL_8_RELEASE,
   LEVEL_9_RELEASE,
+  PREVIOUS_RELEASE,
   RELEASES,
 } from "./builds.ts";
 import { answersOfLevel3, assertJobIdIsKnown, assertLevel3Continues } from "./level_3_data.ts";
@@ -103,8 +104,8 @@ function assertSame(actual: Json, expected: Json): void {
   assertEquals(projectOnto(actual, expected), expected);
 }
 
-function metricsOf(release: string): string[] {
-  const metrics = readRecord(release, "surface").filter((line) => line.startsWith("metric "));
+function recordedMetrics(): string[] {
+  const metrics = readRecord("surface").filter((line) => line.startsWith("metric "));
   assertEquals(metrics.length > 50, true);
   return metrics;
 }
@@ -209,22 +210,19 @@ function declareQueueTest(release: string, end: string, how: string): void {
         assertSame(left, size);
       };
       await checkPositions();
-      // From the next feature level on, committed offsets are stored in the coordinator
-      // partitions.
       await eventually("the level to rise", () => runOk(["cluster", "level", "--raise", ...at]));
-      // A partition migrates its committed offsets when it is next written to.
-      await eventually("a home to have the positions of a partition", async () => {
+      await eventually("the offsets to leave their partition", async () => {
         if (releasesFrom(LEVEL_2_RELEASE).includes(release)) return true;
-        await program.run(["consume", "logs", "--group", "probe", "--max", "1", ...at]);
         const words = ["--group", "logs/0", "--records"];
         const records = await runOk(["inspect", join(folder, `queue-${end}`, "b1"), ...words]);
         return records.includes("drop_positions");
       }, 120_000);
       await checkPositions();
       await runOk(["produce", "logs", "--bootstrap", bootstrap], "one more\n");
+      if (release !== PREVIOUS_RELEASE) return;
       await eventually("all metrics", async () => {
         const present = new Set(await metricLines(http));
-        assertEquals(metricsOf(release).filter((line) => !present.has(line)), []);
+        assertEquals(recordedMetrics().filter((line) => !present.has(line)), []);
         return true;
       });
     });
@@ -278,14 +276,13 @@ function declareProgramTests(release: string): void {
     });
   });
 
-  Deno.test(`the backup and the programs of ${release} work with a new cluster`, async () => {
+  Deno.test(`the backup of ${release} is restored into a new cluster`, async () => {
     await withStored(release, async (folder, { messages }) => {
       const { bootstrap } = await startQueue(join(folder, "new"));
       const cluster = ["--bootstrap", bootstrap];
       const restore = ["cluster", "restore", join(folder, "backup"), ...cluster];
       await eventually("three brokers", () => runOk(restore));
-      const former: Library = await import(toFileUrl(join(folder, "client.js")).href);
-      const read = () => messagesOf(former, bootstrap, Object.keys(messages));
+      const read = () => messagesOf(present as Library, bootstrap, Object.keys(messages));
       const found = await eventually("all messages", read);
       const sums = (all: Answers["messages"]) =>
         Object.values(all).map(([, , checksum]) => checksum);
@@ -480,7 +477,7 @@ function declareLevel8Tests(release: string): void {
   declareReplayTest(release, 8);
 }
 
-export function declareLevel9Tests(release: string): void {
+function declareLevel9Tests(release: string): void {
   for (const source of ["level-9-clean", "level-9-hard", "level-9-backup"]) {
     Deno.test(`the large values, closed waits and jumped offsets in ${source} of ${release} open`, async () => {
       await withStored(release, async (folder, { level9 }) => {

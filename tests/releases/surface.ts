@@ -1,13 +1,12 @@
 /**
- * This script records the public interface of a release in `COMMIT/surface.diff`, one item per line.
+ * This script records the public interface of a release in `interface/surface.txt`, one item per line.
  * The items are commands, flags and their values, error codes, module exports, the course's types,
  * and the interfaces of servers. `SOURCE` is a checkout of the release. `HTTP` is the URL of a
  * manager, such as http://127.0.0.1:9201, in a cluster of that release that has already been used.
  *
- *     deno run -A --frozen --config SOURCE/deno.json tests/releases/surface.ts SOURCE COMMIT HTTP
+ *     deno run -A --frozen --config SOURCE/deno.json tests/releases/surface.ts SOURCE HTTP
  */
 
-import { existsSync } from "@std/fs";
 import { join, toFileUrl } from "@std/path";
 import { commandsOf } from "../../tools/harness/checkout_commands.ts";
 import { outputOf } from "../../tools/harness/programs.ts";
@@ -24,7 +23,6 @@ interface Flag {
   readonly type: string;
   readonly choices?: readonly string[];
   readonly env?: string;
-  readonly former?: { readonly name: string; readonly words?: Readonly<Record<string, string>> };
 }
 
 interface Command {
@@ -47,12 +45,9 @@ function* commandLines(command: Command, before: string): Generator<string> {
     yield `argument ${path} ${kebab(name)}`;
     for (const choice of choices) yield `argument ${path} ${kebab(name)}=${choice}`;
   }
-  for (const [name, { type, choices = [], env, former }] of Object.entries(command.flags ?? {})) {
-    const words = [...choices, ...Object.keys(former?.words ?? {})];
-    for (const known of [name, ...former === undefined ? [] : [former.name]]) {
-      yield `flag ${path} --${kebab(known)} ${type}`;
-      for (const word of words) yield `flag ${path} --${kebab(known)}=${word}`;
-    }
+  for (const [name, { type, choices = [], env }] of Object.entries(command.flags ?? {})) {
+    yield `flag ${path} --${kebab(name)} ${type}`;
+    for (const word of choices) yield `flag ${path} --${kebab(name)}=${word}`;
     if (env !== undefined) yield `variable ${path} ${env} --${kebab(name)}`;
   }
   for (const next of command.subcommands ?? []) yield* commandLines(next, `${path} `);
@@ -91,10 +86,9 @@ async function exportLines(source: string): Promise<string[]> {
   return (await Promise.all(lines)).flat();
 }
 
-/** Returns the types that the course gives to students, which the first releases lack. */
-export async function courseLines(source: string): Promise<string[]> {
-  const path = "docs/course/trilog.d.ts";
-  return existsSync(join(source, path)) ? await declarationLines(source, path, "course") : [];
+/** Returns the types that the course gives to students. */
+export function courseLines(source: string): Promise<string[]> {
+  return declarationLines(source, "docs/course/trilog.d.ts", "course");
 }
 
 async function declarationLines(source: string, path: string, module: string): Promise<string[]> {
@@ -152,7 +146,7 @@ export async function surfaceOf(source: string): Promise<string[]> {
 }
 
 if (import.meta.main) {
-  const [source, release, http] = Deno.args;
+  const [source, http] = Deno.args;
   const lines = [...await surfaceOf(Deno.realPathSync(source)), ...await metricLines(http)];
-  writeRecord(release, "surface", lines.sort());
+  writeRecord("surface", lines.sort());
 }

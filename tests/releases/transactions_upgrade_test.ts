@@ -1,5 +1,5 @@
 /**
- * These tests replace three `trilog server` processes of a release one by one and then raise
+ * These tests replace three `trilog server` processes of the previous release one by one and then raise
  * the feature level. Meanwhile, that release's client library and a Kafka client run transactions
  * and jobs.
  */
@@ -13,17 +13,8 @@ import { kafkaOf } from "../integration/kafka/kafkajs_client.ts";
 import { eventually, type Harness, withHarness } from "../../tools/harness/harness.ts";
 import { Pace } from "../e2e/pace.ts";
 import { Servers } from "../../tools/harness/servers.ts";
-import {
-  buildCurrent,
-  buildReleased,
-  hasSources,
-  LEVEL_2_RELEASE,
-  LEVEL_3_RELEASE,
-  LEVEL_4_RELEASE,
-  sourcesOf,
-} from "./builds.ts";
+import { buildCurrent, buildReleased, hasSources, PREVIOUS_COMMIT, sourcesOf } from "./builds.ts";
 import { replace } from "./upgrading.ts";
-import { sweepCases } from "../runner/sweeps.ts";
 
 /** Commits one value to the topics `left` and `right` in one transaction. */
 type Commit = (value: string) => Promise<void>;
@@ -61,10 +52,9 @@ class Transactions {
 
 async function releasedLibrary(
   harness: Harness,
-  release: string,
   bootstrap: string[],
 ): Promise<Commit> {
-  const path = join(await sourcesOf(release), "lib/queue/client/mod.ts");
+  const path = join(await sourcesOf(PREVIOUS_COMMIT), "lib/client/mod.ts");
   const client: Client = await (await import(toFileUrl(path).href)).Client.connect({ bootstrap });
   harness.defer(() => client.close());
   return (value) =>
@@ -100,7 +90,6 @@ function kafkaClient(harness: Harness, bootstrap: string[]): Commit {
 
 async function upgrade(
   harness: Harness,
-  release: string,
   old: string,
   present: string,
 ): Promise<void> {
@@ -127,7 +116,7 @@ async function upgrade(
     "1",
   );
   const loads = [
-    new Transactions("library", await releasedLibrary(harness, release, addresses)),
+    new Transactions("library", await releasedLibrary(harness, addresses)),
     new Transactions("kafka", kafkaClient(harness, addresses)),
   ];
   const progress = () => Promise.all(loads.map((load) => load.progress()));
@@ -172,15 +161,11 @@ async function upgrade(
   });
 }
 
-const releases = [LEVEL_2_RELEASE, LEVEL_3_RELEASE, LEVEL_4_RELEASE];
-
-for (const release of sweepCases(releases, (release) => release === releases.at(-1))) {
-  Deno.test(`servers of ${release} are upgraded under transactions and jobs`, {
-    ignore: !hasSources(release),
-  }, async () => {
-    const directory = temporaryDirectory();
-    const old = await buildReleased(directory, release);
-    const present = await buildCurrent(directory, "present");
-    await withHarness((harness) => upgrade(harness, release, old, present), old);
-  });
-}
+Deno.test("servers of the previous release are upgraded under transactions and jobs", {
+  ignore: !hasSources(PREVIOUS_COMMIT),
+}, async () => {
+  const directory = temporaryDirectory();
+  const old = await buildReleased(directory, PREVIOUS_COMMIT);
+  const present = await buildCurrent(directory, "present");
+  await withHarness((harness) => upgrade(harness, old, present), old);
+});

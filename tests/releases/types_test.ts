@@ -1,14 +1,14 @@
 /**
- * These tests compile a strict program of each release against this build. `typed_program.ts`
- * generates the programs, and its opening comment says which changes they forbid.
+ * These tests compile a strict program of the previous release against this build. `typed_program.ts`
+ * generates the program, and its opening comment says which changes they forbid.
  */
 
 import { assert, assertEquals } from "@std/assert";
 import { join, toFileUrl } from "@std/path";
 import { execute } from "../../tools/harness/programs.ts";
 import { temporaryDirectory } from "../support/surroundings.ts";
-import { LEVEL_4_RELEASE, type Patch, patchedSources } from "./builds.ts";
-import { readRecord, releasesWith } from "./records.ts";
+import { type Patch, patchedSources } from "./builds.ts";
+import { readRecord } from "./records.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
 const CLIENT = "lib/client";
@@ -28,7 +28,7 @@ function callbackLines(program: string): string[] {
 }
 
 /** Returns the compiler's errors. Each quotes a line of the program, which names the changed type. */
-async function compile(releases: readonly string[], sources: string): Promise<string> {
+async function compile(sources: string): Promise<string> {
   const cwd = temporaryDirectory();
   const { exports, compilerOptions } = JSON.parse(
     Deno.readTextFileSync(join(sources, "deno.json")),
@@ -42,18 +42,14 @@ async function compile(releases: readonly string[], sources: string): Promise<st
     join(cwd, "deno.json"),
     JSON.stringify({ imports, compilerOptions: options }),
   );
-  const programOf = (release: string) => join(cwd, `program_${release}.ts`);
-  for (const release of releases) {
-    const program = readRecord(release, "types").join("\n");
-    Deno.writeTextFileSync(programOf(release), [program, ...callbackLines(program)].join("\n"));
-  }
-  const command = [Deno.execPath(), "check", "--quiet", ...releases.map(programOf)];
+  const recorded = readRecord("types");
+  const lines = [...recorded, ...callbackLines(recorded.join("\n"))];
+  Deno.writeTextFileSync(join(cwd, "program.ts"), lines.join("\n"));
+  const command = [Deno.execPath(), "check", "--quiet", "program.ts"];
   const { success, printed } = await execute(command, { cwd, env: { NO_COLOR: "1" } });
   if (success) return "";
   // The compiler does not quote long lines.
-  const quote = (_: string, release: string, line: number) =>
-    `${release}: ${Deno.readTextFileSync(programOf(release)).split("\n")[line - 1]}`;
-  const quoted = printed.replaceAll(/\S*program_(\w+)\.ts:(\d+):\d+/g, quote);
+  const quoted = printed.replaceAll(/\S*program\.ts:(\d+):\d+/g, (_, line) => lines[line - 1]);
   return `A program does not compile:\n${quoted}`;
 }
 
@@ -62,11 +58,8 @@ function insert(file: string, find: string, text: string): Patch {
   return { file, find, put: `${find} ${text}` };
 }
 
-const releases = releasesWith("types");
-
-// One run checks all programs, because most of its time goes into the library.
-Deno.test(`strict programs that use all types of ${releases.join(", ")} still compile`, async () => {
-  const errors = await compile(releases, ROOT);
+Deno.test("a strict program that uses all types of the previous release still compiles", async () => {
+  const errors = await compile(ROOT);
   assert(errors === "", errors);
 });
 
@@ -91,7 +84,7 @@ Deno.test("the program refuses new members of unions and new required fields, an
     ),
     insert(`${CLIENT}/jobs/job_group.ts`, "export class JobGroup {", "added(): void {}"),
   ];
-  const errors = await compile([LEVEL_4_RELEASE], await patchedSources(patches));
+  const errors = await compile(await patchedSources(patches));
   const refused = [
     "reads<client_JobState,",
     "reads<client_ErrorDetails_answered,",

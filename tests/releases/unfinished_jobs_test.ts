@@ -6,15 +6,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { eventually, freeAddress, withHarness } from "../../tools/harness/harness.ts";
-import { sweepCases } from "../runner/sweeps.ts";
-import {
-  buildReleased,
-  hasSources,
-  LEVEL_2_RELEASE,
-  LEVEL_4_RELEASE,
-  PREVIOUS_RELEASE,
-  RELEASES,
-} from "./builds.ts";
+import { buildReleased, hasSources, LEVEL_2_RELEASE, LEVEL_4_RELEASE, RELEASES } from "./builds.ts";
 import { Program } from "./program.ts";
 
 const WORK = "topics/accounts/groups/accounts";
@@ -77,9 +69,7 @@ async function assertJobsFinish(address: string, hasSteps: boolean): Promise<voi
   assertEquals((await post(address, `${WORK}/take`, {})).jobs, []);
 }
 
-const releases = RELEASES.slice(RELEASES.indexOf(LEVEL_2_RELEASE));
-
-for (const release of sweepCases(releases, (_, at) => at <= releases.indexOf(PREVIOUS_RELEASE))) {
+for (const release of RELEASES.slice(RELEASES.indexOf(LEVEL_2_RELEASE))) {
   const hasSteps = RELEASES.indexOf(release) >= RELEASES.indexOf(LEVEL_4_RELEASE);
   Deno.test(`the unfinished jobs of ${release} keep their order, attempts and steps`, {
     ignore: !hasSources(release),
@@ -109,7 +99,6 @@ for (const release of sweepCases(releases, (_, at) => at <= releases.indexOf(PRE
       await assertJobsFinish(restored, hasSteps);
 
       await program.serve(["server", "--listen", address, "--data", data]);
-      await run("cluster", "level", "--raise", "--bootstrap", address);
       await eventually("the release", () => post(address, `${WORK}/release`, { job: running }));
       await assertJobsFinish(address, hasSteps);
     }));

@@ -1,24 +1,20 @@
 /**
- * This script (`deno task upgrade`) upgrades a cluster of each earlier release to this working tree,
- * and then raises the feature level. Meanwhile, the release's own `produce` and `consume` exchange
- * numbered lines, and `trilog bench` runs. It exits with status 1 if a client saw an error, or if a
- * line was lost, repeated or reordered. It needs a clone with full history.
- *
- *     deno task upgrade [--from COMMIT]...
+ * This script (`deno task upgrade`) upgrades a cluster of the previous release to this working tree,
+ * one server at a time, and then raises the feature level. Meanwhile, the release's own `produce` and
+ * `consume` exchange numbered lines, and `trilog bench` of both builds runs. It exits with status 1 if
+ * a client saw an error, or if a line was lost, repeated or reordered. It needs a clone with full
+ * history.
  */
 
 import { assertEquals } from "@std/assert";
-import { parseArgs } from "@std/cli/parse-args";
 import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
 import { temporaryDirectory } from "../support/surroundings.ts";
 import { eventually, type Harness, nowMs, withHarness } from "../../tools/harness/harness.ts";
 import { asText, QueueCluster } from "../../tools/harness/queue_cluster.ts";
-import { buildCurrent, buildReleased, hasSources, RELEASES } from "./builds.ts";
+import { buildCurrent, buildReleased, hasSources, PREVIOUS_COMMIT } from "./builds.ts";
 import { Load } from "./load.ts";
 import { replace } from "./upgrading.ts";
 
-/** The servers of the first release cannot be in one cluster with later ones. */
-const [FIRST_RELEASE] = RELEASES;
 const BENCH = ["bench", "produce", "--json", "--messages", "5000"];
 /** The time limit for one run of `trilog bench`, which allows for a busy machine. */
 const TIMEOUT_MS = 600_000;
@@ -63,41 +59,32 @@ function secondsOf(ms: number): string {
   return (ms / 1_000).toFixed(1);
 }
 
-async function upgrade(harness: Harness, release: string, present: string): Promise<void> {
+async function upgrade(harness: Harness, present: string): Promise<void> {
   const startMs = nowMs();
   const say = (text: string) =>
     console.log(`${secondsOf(nowMs() - startMs).padStart(5)} s  ${text}`);
-  const isRolling = release !== FIRST_RELEASE;
   const cluster = new QueueCluster(harness);
   const runPresent = (...words: string[]) =>
     harness.runWith(present, [...words, "--bootstrap", cluster.bootstrap]);
-  // The first release lacks the flags with which `cluster.ready` watches the status.
-  await eventually("all brokers to register", async () => {
-    const { brokers } = await cluster.json("cluster", "status");
-    return brokers.length === cluster.brokers.length;
-  });
+  await cluster.ready();
   await cluster.createTopic("lines");
   const load = new Load(cluster, "lines");
   const benchmarks = new Benchmarks(harness, cluster.bootstrap);
   try {
-    // `bench` creates and deletes topics, whose outcome is unknown if all managers are killed at once.
-    if (isRolling) benchmarks.start(harness.binary, present);
+    benchmarks.start(harness.binary, present);
     await eventually("the first line", () => load.expected.length > 0);
     await load.waitUntilConsumed();
-    say(`six servers of ${release} run under load`);
-    const rounds = isRolling ? cluster.servers.map((server) => [server]) : [cluster.servers];
-    for (const [round, servers] of rounds.entries()) {
-      const isKilled = round % 2 === 0;
-      if (isKilled) await cluster.kill(...servers);
-      await Promise.all(servers.map((server) => replace(harness, server, present, isKilled)));
+    say(`six servers of ${PREVIOUS_COMMIT} run under load`);
+    for (const [at, server] of cluster.servers.entries()) {
+      const isKilled = at % 2 === 0;
+      await replace(harness, server, present, isKilled);
       const { code, stderr } = await runPresent("cluster", "status", "--wait", "--timeout", "2m");
       assertEquals(code, 0, stderr);
       await load.waitUntilConsumed();
       say(
-        `${isKilled ? "killed" : "stopped"} and upgraded ${servers.map(({ id }) => id).join(", ")}`,
+        `${isKilled ? "killed" : "stopped"} and upgraded ${server.id}`,
       );
     }
-    if (!isRolling) benchmarks.start(harness.binary, present);
     // A server that was just replaced may not be connected to the leading manager yet.
     await eventually(`feature level ${HIGHEST_LEVEL}`, async () => {
       const { stdout } = await runPresent("cluster", "level", "--raise");
@@ -110,30 +97,16 @@ async function upgrade(harness: Harness, release: string, present: string): Prom
   }
   await load.end();
   assertEquals((await runPresent("consume", "lines")).stdout, asText(load.expected));
-  say(`${release}: ${load.expected.length} lines arrived once and in order`);
-  say(`${release}: ${benchmarks.summary()}, and no client saw an error`);
+  say(`${load.expected.length} lines arrived once and in order`);
+  say(`${benchmarks.summary()}, and no client saw an error`);
 }
 
-function refuse(reason: string): never {
-  console.error(`Cannot upgrade: ${reason}`);
+if (!hasSources(PREVIOUS_COMMIT)) {
+  console.error(`Cannot upgrade: this clone lacks ${PREVIOUS_COMMIT}. Run git fetch --unshallow`);
   Deno.exit(2);
-}
-
-const { from } = parseArgs(Deno.args, {
-  string: ["from"],
-  collect: ["from"],
-  unknown: (word) => refuse(`${word} is unknown; the only flag is --from COMMIT`),
-});
-const known: readonly string[] = RELEASES;
-const releases = Deno.args.length > 0 ? from as string[] : known;
-for (const release of releases) {
-  if (!known.includes(release)) refuse(`the releases are ${known.join(", ")}, not ${release}`);
-  if (!hasSources(release)) refuse(`this clone lacks ${release}. Run git fetch --unshallow`);
 }
 const directory = temporaryDirectory();
 const present = await buildCurrent(directory, "present");
-for (const release of releases) {
-  const old = await buildReleased(directory, release);
-  await withHarness((harness) => upgrade(harness, release, present), old);
-}
+const old = await buildReleased(directory, PREVIOUS_COMMIT);
+await withHarness((harness) => upgrade(harness, present), old);
 Deno.exit(0);

@@ -1,11 +1,11 @@
 /**
- * These tests upgrade a cluster from the level-1 release to this working tree, one server at a time
+ * These tests upgrade a cluster from the previous release to this working tree, one server at a time
  * and under load.
  */
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
-import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
+import { HIGHEST_LEVEL, SERVED_LEVEL } from "../../lib/base/levels.ts";
 import { temporaryDirectory } from "../support/surroundings.ts";
 import { IS_FULL_SWEEP } from "../runner/sweeps.ts";
 import { DenoDisk } from "../../lib/consensus/storage/disks/deno_disk.ts";
@@ -21,21 +21,21 @@ import {
 } from "../../tools/harness/harness.ts";
 import { type HttpResponse, sendRequest } from "../e2e/http_client.ts";
 import { QueueCluster, type Server } from "../../tools/harness/queue_cluster.ts";
-import { buildCurrent, buildReleased, hasSources, LEVEL_1_RELEASE } from "./builds.ts";
+import { buildCurrent, buildReleased, hasSources, PREVIOUS_COMMIT } from "./builds.ts";
 import { Load } from "./load.ts";
-import { NEXT_LEVEL, nextRelease } from "./next_build.ts";
 import { replace, settled } from "./upgrading.ts";
 
-const ignore = !hasSources(LEVEL_1_RELEASE);
-const why = ignore ? ` (needs the sources of ${LEVEL_1_RELEASE}: this clone is shallow)` : "";
+const ignore = !hasSources(PREVIOUS_COMMIT);
+const why = ignore ? ` (needs the sources of ${PREVIOUS_COMMIT}: this clone is shallow)` : "";
 
-const AWAITS_RISE = new RegExp(`^level 1; all servers support level ${HIGHEST_LEVEL}:`);
+const AWAITS_RISE = new RegExp(
+  `^level ${SERVED_LEVEL}; all servers support level ${HIGHEST_LEVEL}:`,
+);
 const HAS_RISEN = new RegExp(`^level ${HIGHEST_LEVEL};`);
 
 interface Builds {
   readonly old: string;
   readonly present: string;
-  readonly next: string;
 }
 
 let built: Promise<Builds> | null = null;
@@ -43,9 +43,9 @@ let built: Promise<Builds> | null = null;
 function builds(): Promise<Builds> {
   return built ??= (async () => {
     const directory = temporaryDirectory();
-    const old = await buildReleased(directory, LEVEL_1_RELEASE);
+    const old = await buildReleased(directory, PREVIOUS_COMMIT);
     const present = await buildCurrent(directory, "present");
-    return { old, present, next: await buildCurrent(directory, "next", nextRelease) };
+    return { old, present };
   })();
 }
 
@@ -83,11 +83,7 @@ class CommittedOffsets {
   private readonly http: string;
   private consumer = 0;
 
-  constructor(
-    private readonly harness: Harness,
-    private readonly cluster: QueueCluster,
-    private readonly present: string,
-  ) {
+  constructor(private readonly cluster: QueueCluster) {
     this.http = cluster.managers[0].http!;
   }
 
@@ -114,21 +110,6 @@ class CommittedOffsets {
     const registered = await this.ask("POST /consumer/register", { topic: "marks" });
     this.consumer = registered.consumer_id;
     assertEquals(await this.consumed(), "0");
-  }
-
-  /**
-   * Waits until the committed offsets have migrated from the partition to the coordinator
-   * partitions.
-   */
-  async move(): Promise<void> {
-    const { cluster } = this;
-    const broker = join(cluster.data, cluster.brokers[0].id);
-    await eventually("the homes of groups to have all positions", async () => {
-      await cluster.runOk(["produce", "marks"], "more\n");
-      const words = ["inspect", broker, "--group", "marks/0", "--at", "2100-01-01T00:00:00Z"];
-      const { stdout } = await this.harness.runWith(this.present, words);
-      return /^ {2}(group|HTTP consumer) /m.test(stdout) ? null : true;
-    }, 120_000);
   }
 
   /** Asserts that each group and consumer resumes at its committed offset. */
@@ -188,7 +169,7 @@ const orders: readonly Order[] = [
   },
 ];
 
-// CI upgrades a later release with kills and a way back, in transactions_upgrade_test.ts.
+// CI upgrades with kills and a way back, in transactions_upgrade_test.ts.
 for (const { name, rounds, rollbackAfter } of IS_FULL_SWEEP ? orders : []) {
   fromOld(
     `a cluster is upgraded with kills and a way back, and no client notices: ${name}`,
@@ -213,7 +194,7 @@ for (const { name, rounds, rollbackAfter } of IS_FULL_SWEEP ? orders : []) {
             });
             assertMatch(
               stderr,
-              /(the leader|[mb][123]) supports only feature level 1|[mb][123] takes part up to level 1 only/,
+              new RegExp(`[mb][123] supports only feature level ${SERVED_LEVEL}`),
             );
             assertEquals(code, 1);
           }
@@ -239,7 +220,7 @@ fromOld(
   "groups, Kafka clients and HTTP consumers go on where they were after an upgrade",
   async (harness, { present }) => {
     const cluster = await QueueCluster.started(harness, { http: true });
-    const positions = new CommittedOffsets(harness, cluster, present);
+    const positions = new CommittedOffsets(cluster);
     await positions.make();
     await cluster.createTopic("logs");
     // A group member of the old release commits continuously.
@@ -254,14 +235,13 @@ fromOld(
       () => levelCommand(harness, present, cluster.bootstrap)("--raise"),
     );
     await load.waitUntilConsumed();
-    await positions.move();
     await positions.assertResumed();
     await load.end();
     const described = await cluster.runOk(["group", "describe", "early", "--json"]);
     assertEquals(JSON.parse(described).partitions[0].committed, 4);
     const listed = (await cluster.runOk(["group", "list", "--json"])).trim().split("\n");
     const names = listed.map((line) => JSON.parse(line).group);
-    assertEquals(names.sort(), ["early", "g", "kafka"], "the old release's command asks managers");
+    assertEquals(names.sort(), ["early", "g", "kafka"]);
   },
 );
 
@@ -292,50 +272,6 @@ async function assertOldBuildRefuses(
   broker.process = harness.startCommand(present, ...broker.args);
   await settled(cluster);
 }
-
-Deno.test("servers of this and of the next release in one cluster lose no topic and duplicate no message", async () => {
-  const { present, next } = await builds();
-  await withHarness(async (harness) => {
-    const cluster = await QueueCluster.started(harness);
-    await cluster.createTopic("logs");
-    const load = new Load(cluster, "logs", "--group", "g", "--session-timeout", "60s");
-    const ask = (program: string, ...args: string[]) =>
-      harness.runWith(program, [...args, "--bootstrap", cluster.bootstrap]);
-    const topics = ["logs"];
-    for (const [at, server] of cluster.servers.toReversed().entries()) {
-      const again = await ask(next, "topic", "create", "logs");
-      assertMatch(again.stderr, /it already exists/);
-      await replace(harness, server, next, at % 2 === 0);
-      await settled(cluster);
-      await load.waitUntilConsumed();
-      const name = `t${at}`;
-      assertEquals((await ask(at % 2 === 0 ? present : next, "topic", "create", name)).code, 0);
-      topics.push(name);
-    }
-    const early = await ask(next, "topic", "create", "owned-1");
-    assertMatch(
-      early.stderr,
-      new RegExp(
-        `Cannot run topics.create: owner needs feature level ${NEXT_LEVEL}, but the cluster`,
-      ),
-    );
-    await waitForLevelOutput(
-      new RegExp(`^level ${NEXT_LEVEL};`),
-      () => ask(next, "cluster", "level", "--raise"),
-    );
-    assertMatch((await ask(next, "topic", "create", "logs")).stderr, /there is one of that name/);
-    assertEquals((await ask(next, "topic", "create", "owned-1")).code, 0);
-    await load.end();
-    // All servers restart from logs and snapshots that span both feature levels.
-    for (const server of cluster.servers) await replace(harness, server, next, true);
-    await settled(cluster);
-    const kept = (await ask(present, "consume", "logs")).stdout;
-    assertEquals(kept, load.expected.map((line) => `${line}\n`).join(""));
-    const listed = (await ask(present, "topic", "list", "--json")).stdout.trim().split("\n");
-    const names = listed.map((line) => JSON.parse(line).topic ?? JSON.parse(line).name);
-    assertEquals(names.sort(), [...topics, "owned-1"].sort());
-  }, present);
-});
 
 /**
  * A bank or a store with three nodes, and a terminal of the old release that sends commands

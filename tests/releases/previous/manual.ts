@@ -6,10 +6,10 @@ import { patternOfOutput } from "../../integration/docs/expected_output.ts";
 import { partsOf } from "../../../tools/harness/manual_page.ts";
 import { canRun, runScript, usesLibraries } from "../../integration/docs/run.ts";
 import { commandsOf, scriptOf } from "../../integration/docs/script.ts";
-import { sourcesOf } from "../builds.ts";
+import { PREVIOUS_COMMIT, sourcesOf } from "../builds.ts";
 import type { Check, Outcome } from "./check.ts";
 import { PAGE_DIFFERENCES, type PageDifference } from "./page_differences.ts";
-import { type Age, COMMIT, importPageReader, librariesOf } from "./release.ts";
+import { type Age, importReleased, librariesOf } from "./release.ts";
 
 /** Returns the output that a page shows for the last command at or above a line. */
 function outputAt(markdown: string, line: number): string[] {
@@ -39,14 +39,14 @@ function withDifference(markdown: string, { line, was, is }: PageDifference): st
 
 /** The scripts that drive a browser belong to the manual too. Up to 0.9.0 they had another folder. */
 async function browserFunction(): Promise<string> {
-  const sources = await sourcesOf(COMMIT);
+  const sources = await sourcesOf(PREVIOUS_COMMIT);
   const folder = ["tests/integration/docs", "tests/clients/docs"]
     .find((path) => existsSync(join(sources, path)));
   return `in_browser() { (cd '${sources}' && deno run -A --no-check "${folder}/$1"); }`;
 }
 
 async function runPage(page: string, age: Age): Promise<Outcome> {
-  const { readPage } = await importPageReader();
+  const { readPage } = await importReleased("tools/harness/manual_page.ts");
   const differences = PAGE_DIFFERENCES
     .filter((one) => one.page === page)
     .toSorted((one, other) => one.line - other.line);
@@ -55,7 +55,7 @@ async function runPage(page: string, age: Age): Promise<Outcome> {
   // The example programs belong to the manual, whichever libraries they use.
   const copiesExamples = steps.includes('"$REPOSITORY"/docs/');
   const script = [
-    ...copiesExamples ? [`REPOSITORY='${await sourcesOf(COMMIT)}'`] : [],
+    ...copiesExamples ? [`REPOSITORY='${await sourcesOf(PREVIOUS_COMMIT)}'`] : [],
     ...steps.includes("in_browser ") ? [await browserFunction()] : [],
     steps,
   ].join("\n");
@@ -69,7 +69,7 @@ async function runPage(page: string, age: Age): Promise<Outcome> {
 export const manual = {
   /** A page that uses no library runs only once, with the old ones. */
   async files(age: Age): Promise<string[]> {
-    const { allPages, readPage } = await importPageReader();
+    const { allPages, readPage } = await importReleased("tools/harness/manual_page.ts");
     return allPages().filter((page: string) => {
       const script = scriptOf(readPage(page));
       return age === "old" ? script !== "" : usesLibraries(script);

@@ -4,7 +4,7 @@
  * exports, routes and metrics. A difference therefore changes a step's output, and nothing else.
  */
 
-import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
+import { HIGHEST_LEVEL, SERVED_LEVEL } from "../../../lib/base/levels.ts";
 
 export interface PageDifference {
   readonly page: string;
@@ -22,23 +22,16 @@ const HIGHER_LEVEL = "This build supports a higher feature level.";
 export const PAGE_DIFFERENCES: readonly PageDifference[] = [
   {
     page: "docs/operations/install.md",
-    line: 51,
-    was: "levels 1 to 8",
-    is: `levels 1 to ${HIGHEST_LEVEL}`,
+    line: 63,
+    was: "levels 1 to 9",
+    is: `levels ${SERVED_LEVEL} to ${HIGHEST_LEVEL}`,
     reason: HIGHER_LEVEL,
   },
   {
     page: "docs/operations/upgrade.md",
-    line: 79,
-    was: "level 8",
+    line: 62,
+    was: "level 9",
     is: `level ${HIGHEST_LEVEL}`,
     reason: HIGHER_LEVEL,
-  },
-  {
-    page: "docs/reference/errors.md",
-    line: 17,
-    was: '"no_such_topic"}',
-    is: '"no_such_topic","phrases":[...]}',
-    reason: "An error has the additional field `phrases`, and its other fields are the same.",
   },
 ];

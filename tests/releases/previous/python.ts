@@ -9,10 +9,10 @@ import { join } from "@std/path";
 import { canRun, runScript } from "../../integration/docs/run.ts";
 import { scriptOf } from "../../integration/docs/script.ts";
 import { temporaryDirectory } from "../../support/surroundings.ts";
-import { sourcesOf } from "../builds.ts";
+import { PREVIOUS_COMMIT, sourcesOf } from "../builds.ts";
 import type { Check, Outcome } from "./check.ts";
-import { ENDLESS_TEST, PYTHON_DIFFERENCES } from "./python_differences.ts";
-import { type Age, COMMIT, librariesOf } from "./release.ts";
+import { PYTHON_DIFFERENCES } from "./python_differences.ts";
+import { type Age, librariesOf } from "./release.ts";
 
 /** These files mostly wait for leases and timeouts, so they run beside the others. */
 const WAITING_FILES = ["test_applications.py", "test_command.py", "test_pool.py"];
@@ -65,11 +65,10 @@ function judge(results: readonly Result[], files: readonly string[], age: Age): 
 
 async function runSession(files: readonly string[], age: Age): Promise<Outcome> {
   const report = join(temporaryDirectory(), "report.xml");
-  const flags = `-q --tb=short -p no:cacheprovider -o pythonpath=tests --junitxml='${report}'` +
-    (age === "new" ? ` --deselect ${ENDLESS_TEST}` : "");
+  const flags = `-q --tb=short -p no:cacheprovider -o pythonpath=tests --junitxml='${report}'`;
   const script = scriptOf([
     "```sh",
-    `cd '${await sourcesOf(COMMIT)}/python'`,
+    `cd '${await sourcesOf(PREVIOUS_COMMIT)}/python'`,
     'export TRILOG_BINARY="$(command -v trilog)"',
     "export TRILOG_TEST_ADDRESSES=127.0.0.1:9101,127.0.0.1:9102,127.0.0.1:9103",
     // Status 1 means that tests have failed, and any other that the session is incomplete.
@@ -85,7 +84,7 @@ async function runSession(files: readonly string[], age: Age): Promise<Outcome> 
 
 export const python = {
   async files(): Promise<string[]> {
-    const entries = [...Deno.readDirSync(join(await sourcesOf(COMMIT), "python/tests"))];
+    const entries = [...Deno.readDirSync(join(await sourcesOf(PREVIOUS_COMMIT), "python/tests"))];
     return entries.map(({ name }) => name).filter((name) => /^test_\w+\.py$/.test(name)).sort();
   },
 

@@ -1,17 +1,13 @@
-/** This module exports release 0.9.0 from the history, and builds its client libraries. */
+/** This module exports the previous release from the history, and builds its client libraries. */
 
-import { existsSync } from "@std/fs";
 import { join, toFileUrl } from "@std/path";
 import { CURRENT_LIBRARIES, ESM, type Libraries } from "../../integration/docs/run.ts";
 import { environmentWith } from "../../../tools/harness/python_tools.ts";
 import { sharedFolder } from "../../../tools/harness/shared_folders.ts";
 import { outputOf } from "../../../tools/harness/programs.ts";
-import { sourcesOf } from "../builds.ts";
+import { PREVIOUS_COMMIT, sourcesOf } from "../builds.ts";
 
-export const VERSION = "0.9.0";
-
-/** The last commit of the release. `LEVEL_8_RELEASE` has its interfaces, but an earlier manual. */
-export const COMMIT = "67ebc961";
+export const VERSION = "0.10.0";
 
 /** The old libraries are those of the release, and the new ones those of this working tree. */
 export const AGES = ["old", "new"] as const;
@@ -20,39 +16,32 @@ export type Age = typeof AGES[number];
 
 /** Imports a module of the release, which then works on the release's own files. */
 export async function importReleased(path: string) {
-  return await import(toFileUrl(join(await sourcesOf(COMMIT), path)).href);
+  return await import(toFileUrl(join(await sourcesOf(PREVIOUS_COMMIT), path)).href);
 }
 
 export async function librariesOf(age: Age): Promise<Libraries> {
   if (age === "new") return CURRENT_LIBRARIES;
-  const repository = await sourcesOf(COMMIT);
+  const repository = await sourcesOf(PREVIOUS_COMMIT);
   const python = (needsFrameworks: boolean) => {
     const kind = needsFrameworks ? "frameworks" : "dev";
     const requirements = Deno.readTextFileSync(join(repository, `python/requirements-${kind}.txt`));
-    return environmentWith(`trilog-${COMMIT}-${kind}`, requirements);
+    return environmentWith(`trilog-${PREVIOUS_COMMIT}-${kind}`, requirements);
   };
   return {
     repository,
     python,
     modules: () =>
-      sharedFolder(`library-${COMMIT}`, async (folder) => {
+      sharedFolder(`library-${PREVIOUS_COMMIT}`, async (folder) => {
         const { makeModule } = await importReleased("tools/package_client.ts");
         // `makeModule` recognises the library's entry point by its identity.
         const { ENTRY_POINTS } = await importReleased("tools/package/entry_points.ts");
         for (const entryPoint of ENTRY_POINTS) await makeModule(folder, entryPoint, ESM);
       }),
     pythonPackage: () =>
-      sharedFolder(`python-${COMMIT}`, async (folder) => {
+      sharedFolder(`python-${PREVIOUS_COMMIT}`, async (folder) => {
         const pip = [await python(false), "-m", "pip", "install", "--quiet", "--target", folder];
         const flags = ["--no-deps", "--no-index", "--no-build-isolation"];
         await outputOf([...pip, ...flags, join(repository, "python")]);
       }),
   };
-}
-
-/** Imports the module that reads the release's manual. Releases up to 0.9.0 keep it among their tests. */
-export async function importPageReader() {
-  const path = "tools/harness/manual_page.ts";
-  const hasHarness = existsSync(join(await sourcesOf(COMMIT), path));
-  return await importReleased(hasHarness ? path : "tests/clients/docs/page.ts");
 }

@@ -1,8 +1,7 @@
 /**
- * This script (`deno task suite previous-release`) runs the manual and the Python tests of an
- * earlier release against this build, with the libraries of that release and with the current ones.
- * It also compiles the TypeScript programs of that manual strictly, with the current types, and
- * runs programs of that release which depend on calls whose behaviour has changed (`scripts.ts`).
+ * This script (`deno task suite previous-release`) runs the manual and the Python tests of the
+ * previous release against this build, with the libraries of that release and with the current ones.
+ * It also compiles the TypeScript programs of that manual strictly, with the current types.
  * It fails on a difference that `page_differences.ts` or `python_differences.ts` does not list, and
  * on a listed one that does not occur. Arguments select a part, the libraries, pages or test files:
  *
@@ -14,24 +13,21 @@
 import { binary } from "../../../tools/harness/harness.ts";
 import { refuse } from "../../runner/arguments.ts";
 import { enterWorkspace } from "../../../tools/harness/workspace.ts";
-import { hasSources } from "../builds.ts";
+import { hasSources, PREVIOUS_COMMIT } from "../builds.ts";
 import { type Check, type Outcome, STATES } from "./check.ts";
 import { manual } from "./manual.ts";
 import { python } from "./python.ts";
-import { AGES, COMMIT, VERSION } from "./release.ts";
-import { scripts } from "./scripts.ts";
+import { AGES, VERSION } from "./release.ts";
 import { types } from "./types.ts";
 
-const PARTS = { manual, python, scripts, types };
+const PARTS = { manual, python, types };
 
 /** The old libraries come first, because their users upgrade nothing but the servers. */
 const ORDER = [
   ["manual", "old"],
   ["python", "old"],
-  ["scripts", "old"],
   ["python", "new"],
   ["manual", "new"],
-  ["scripts", "new"],
   ["types", "new"],
 ] as const;
 
@@ -65,7 +61,9 @@ async function outcomeOf(check: Check): Promise<Outcome> {
   }
 }
 
-if (!hasSources(COMMIT)) throw new Error(`Cannot export ${VERSION}: this clone lacks ${COMMIT}`);
+if (!hasSources(PREVIOUS_COMMIT)) {
+  throw new Error(`Cannot export ${VERSION}: this clone lacks ${PREVIOUS_COMMIT}`);
+}
 enterWorkspace();
 const selected = await checksOf(Deno.args);
 const waiting = [...selected.values()].flat();

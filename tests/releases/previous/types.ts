@@ -5,14 +5,17 @@ import { binary, Harness } from "../../../tools/harness/harness.ts";
 import { archive, runOk } from "../../../tools/harness/npm_project.ts";
 import { findProgram } from "../../../tools/harness/programs.ts";
 import { compileManual, TYPE_CHECK_PACKAGES } from "../../integration/packaging/manual_programs.ts";
-import { sourcesOf } from "../builds.ts";
+import { PREVIOUS_COMMIT, sourcesOf } from "../builds.ts";
 import type { Check, Outcome } from "./check.ts";
-import { COMMIT, importPageReader } from "./release.ts";
+import { importReleased } from "./release.ts";
 
 async function compilePrograms(): Promise<Outcome> {
   const npm = findProgram("npm");
   if (npm === null) return { state: "skipped", details: [] };
-  const manual = { root: await sourcesOf(COMMIT), pages: (await importPageReader()).allPages() };
+  const manual = {
+    root: await sourcesOf(PREVIOUS_COMMIT),
+    pages: (await importReleased("tools/harness/manual_page.ts")).allPages(),
+  };
   const harness = new Harness(await binary());
   try {
     const project = harness.temporaryDirectory();
