@@ -4,7 +4,7 @@ import { HIGHEST_LEVEL, SERVED_LEVEL } from "../../../base/levels.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { counted } from "../../../base/text/units.ts";
 import { ACTIONS, workloadNamed } from "./catalog.ts";
-import type { ClusterPlan, Plan, TopicPlan } from "./plan.ts";
+import type { ClusterPlan, Plan, PlannedEvent, TopicPlan } from "./plan.ts";
 
 /** `effects` holds what each event did in a run, or "" if that is not known. */
 export function describePlan(plan: Plan, effects: readonly string[] = []): string[] {
