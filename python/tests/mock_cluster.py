@@ -13,7 +13,7 @@ class MockCluster(contextlib.ExitStack):
 
     def __init__(self):
         super().__init__()
-        self.level, self.poll_status, self.tls = 8, 200, None
+        self.poll_status, self.tls = 200, None
         self.seconds_since_return = None
         self.hung, self.reported, self.slow = set(), set(), set()
         #: The server and the connection of each request that is not for a witness.
@@ -101,7 +101,7 @@ class MockCluster(contextlib.ExitStack):
         while True:
             self._await(has_news)
             known, seconds = self._silent(), self.seconds_since_return
-            report = {"silent": known, "level": self.level, "seconds_since_return": seconds}
+            report = {"silent": known, "seconds_since_return": seconds}
             connection.sendall(f"{text}data: {json.dumps(report)}\n\n".encode())
             text = ""
 

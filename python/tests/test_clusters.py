@@ -165,14 +165,6 @@ def test_a_running_job_and_its_caller_outlast_the_loss_of_their_server(tmp_path,
         assert later.result(PATIENCE) >= 1
 
 
-def test_a_worker_runs_jobs_in_a_cluster_that_is_too_old_for_its_identity(tmp_path, name, command):
-    with Server(tmp_path, "--max-level", "4") as server:
-        worker = command("sample_app:blocking", TRILOG_BOOTSTRAP=server.address)
-        assert trilog.Client(server.address).queue(name).add({}).result(PATIENCE) == 1
-        worker.signal_all(signal.SIGTERM)
-        assert worker.status() == 0
-
-
 def test_a_request_whose_response_is_lost_adds_one_job(server, name):
     lost = []
 

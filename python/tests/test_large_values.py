@@ -109,18 +109,6 @@ def test_a_lost_value_makes_its_job_dead_without_running_its_step(releases, monk
     assert releases.effects == ["page"]
 
 
-def test_a_worker_keeps_the_old_limit_if_its_servers_store_no_large_values(releases, monkeypatch):
-    original = trilog._attempt.Attempt.__init__
-
-    def without_large_values(attempt, reporter, queue, job, terms):
-        original(attempt, reporter, queue, job, {**terms, "stores_large_values": False})
-
-    monkeypatch.setattr(trilog._attempt.Attempt, "__init__", without_large_values)
-    job = releases.deploy(agent_of(releases, {"page": "x" * 262_143}), 1).add(None)
-    with fails_with("job_failed", "step 'page'.*262,144. From feature level 9 on.*4,194,304"):
-        job.result(PATIENCE)
-
-
 def test_the_log_of_a_value_that_is_too_large_does_not_blame_a_suspension(releases, caplog):
     job = releases.deploy(agent_of(releases, {"page": "x" * 4 * MIB}), 1).add(None)
     with fails_with("job_failed", "step 'page'.*4,194,304"):

@@ -14,7 +14,6 @@ from processes import PATIENCE, eventually, fails_with
 import trilog
 from trilog import _handle
 from trilog._requests import Pause
-from trilog._supervisor import identity
 from trilog._worker import stop
 from trilog._worker import worker as worker_module
 
@@ -239,32 +238,6 @@ def test_a_stop_releases_the_jobs_in_a_hung_server_through_another(proxy, server
         assert (job.status().state, job.status().attempts) == ("ready", 0)
     finally:
         resume.set()
-
-
-@pytest.mark.parametrize("code", ["invalid_argument", "unsupported_version"])
-def test_a_worker_polls_without_its_identity_if_the_cluster_refuses_it(proxy, name, code):
-    queue, polls = trilog.Client(proxy.address).queue(name), []
-    refusal = 400, {"status": "failure", "code": code, "message": "Cannot: it is too new"}
-
-    def refuse(body, forward):
-        polls.append(("worker" in body, body["wait_seconds"]))
-        return refusal if "worker" in body else forward()
-
-    proxy.rules["POST take"] = refuse
-    queue.handler(lambda job: job.attempt)
-    proxy.work(queue)
-    assert [queue.add(None).result(PATIENCE) for _ in range(2)] == [1, 1]
-    assert polls[0][0] and set(polls[1:]) == {(False, 1)}
-
-
-def test_a_refused_identity_is_offered_again_after_a_minute(monkeypatch):
-    clock = SimpleNamespace(monotonic=lambda: 0)
-    monkeypatch.setattr(identity, "time", clock)
-    own = identity.Identity()
-    own.record_refusal()
-    assert "worker" not in own.next_request({"max": 1}, [])
-    clock.monotonic = lambda: 60
-    assert "worker" in own.next_request({"max": 1}, [])
 
 
 def test_a_job_whose_release_cannot_be_reported_does_not_stay_leased(proxy, name):

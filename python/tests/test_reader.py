@@ -4,10 +4,9 @@ from concurrent import futures
 from datetime import datetime, timedelta
 
 import pytest
-from both_forms import after_responses, lose_first_response
+from both_forms import lose_first_response
 from processes import PATIENCE, fails_with
 
-import trilog
 from trilog._requests import addition, change
 
 
@@ -77,15 +76,6 @@ def test_a_position_that_does_not_exist_is_reported(either, client, name, send):
     with fails_with("topic_replaced"):
         failing.read()
     assert next(restarting).text() == "new"
-
-
-def test_a_server_without_the_routes_is_named_as_too_old(client, name, monkeypatch):
-    def refuse(request):
-        raise trilog.TrilogError("no_such_route", "Cannot serve request: there is no such path")
-
-    after_responses(monkeypatch, refuse)
-    with fails_with("unsupported_version", "Upgrade"):
-        client.reader(name, 0, offset=0).read()
 
 
 def test_a_callback_that_would_never_run_is_refused(either, name):

@@ -1,7 +1,6 @@
 """Both transports leave a silent server, although no timeout ends an attempt in these tests."""
 
 import dataclasses
-import math
 import os
 import ssl
 import subprocess
@@ -16,7 +15,7 @@ import trilog
 from trilog import _clock, _departures, _http, _requests, _witnesses
 from trilog._event_reader import EventReader
 from trilog._requests import Attempts, Request
-from trilog._silence import DOUBT_SECONDS, RETURN_SECONDS, Silence, protecting_level
+from trilog._silence import DOUBT_SECONDS, RETURN_SECONDS, Silence, is_protected
 
 FOREVER = 10 * PATIENCE
 READ = Request("GET", "/topics", None, FOREVER, FOREVER)
@@ -90,11 +89,11 @@ def test_a_load_balancer_keeps_using_a_silent_server(mock_cluster, sender_to, pe
     assert silent not in {sender.send(CHANGE)["by"] for _ in range(4)}
 
 
-@pytest.mark.parametrize("case", ["slow", "level 7", "unprotected", "last attempt"])
+@pytest.mark.parametrize("case", ["slow", "unprotected", "last attempt"])
 def test_a_request_stays_with_its_server(mock_cluster, sender_to, checks, case):
     sender = sender_to(*map(mock_cluster.address, range(3)))
     sender.send(dataclasses.replace(READ, timeout=0))
-    mock_cluster.set(slow={0}, level=7 if case == "level 7" else 8)
+    mock_cluster.set(slow={0})
     changes = {"unprotected": {"kind": None}, "last attempt": {"timeout": 0}}.get(case, {})
     call = sender.start(dataclasses.replace(CHANGE, **changes))
     eventually(lambda: len(mock_cluster.requests) == 2)
@@ -115,7 +114,7 @@ def test_a_refused_poll_is_not_repeated(mock_cluster, sender_to, checks, status)
     assert len(mock_cluster.polls) <= count + 2
 
 
-def test_a_dial_is_left_also_with_old_servers(mock_cluster, sender_to):
+def test_a_dial_is_left_also_without_the_reports_of_witnesses(mock_cluster, sender_to):
     mock_cluster.set(poll_status=404 if sys.platform == "linux" else 200, reported={0})
     assert sender_to(mock_cluster.black_hole(), mock_cluster.address(1)).send(CHANGE)["by"] == 1
 
@@ -276,7 +275,7 @@ def test_events_may_arrive_in_any_pieces():
     assert events == [(b"1", "s"), (b"22", "s")]
 
 
-def test_the_levels_that_protect_requests():
-    assert protecting_level("POST", "/topics/t/groups/g/retry", False) == 0
-    assert protecting_level("POST", "/groups/g/jobs/retry", True) == 8
-    assert protecting_level("POST", "/topics/t/groups/g/take", False) == math.inf
+def test_a_fence_or_an_identity_protects_a_request():
+    assert is_protected("POST", "/topics/t/groups/g/retry", False)
+    assert is_protected("POST", "/groups/g/jobs/retry", True)
+    assert not is_protected("POST", "/topics/t/groups/g/take", False)

@@ -192,14 +192,6 @@ def test_a_write_with_an_old_count_is_repeated_only_if_it_cannot_have_happened()
         write.throw(refusal("session_expired", is_repeat=True))
 
 
-def test_a_write_has_no_count_at_an_old_server_or_with_a_given_id():
-    next(write := operations.delete("a", {}, WriteCount()))
-    assert "store_writes" not in write.throw(refusal("no_such_route")).fields
-    next(write := operations.delete("a", {}, WriteCount()))
-    write.send({"store_writes": 5})
-    unknown = refusal(
-        "invalid_argument", 'Cannot use parameter "store_writes": there is no such parameter'
-    )
-    assert "store_writes" not in write.throw(unknown).fields
+def test_a_write_with_a_given_id_has_no_count():
     given = next(operations.delete("a", {"request_id": "mine"}, WriteCount()))
     assert given.method == "DELETE" and "store_writes" not in given.fields

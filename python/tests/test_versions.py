@@ -5,7 +5,7 @@ import contextlib
 import threading
 
 import pytest
-from processes import PATIENCE, Server, eventually, fails_with
+from processes import PATIENCE, eventually, fails_with
 from releases import Releases, mismatch_of, passing, reaches
 
 import trilog
@@ -412,31 +412,3 @@ def test_a_subscription_has_a_version(client, name, work):
     subscription.handler(lambda job: job.step("send", lambda _: job.version))
     work(subscription)
     assert subscription.job(event.publish(None).address).result(PATIENCE) == 3
-
-
-def test_a_cluster_below_level_8_refuses_what_it_would_ignore(tmp_path, form, monkeypatch):
-    async def first(job):
-        with contextlib.suppress(trilog.StepError):
-            await releases.step(job, "receipt", DECLINED)
-        await job.wait_for("go")
-
-    monkeypatch.setattr(uncalled_steps, "PATIENCE", 0.05)
-    with Server(tmp_path, "--max-level", "7") as server, trilog.Client(server.address) as client:
-        releases = Releases(client, "orders", form)
-        queue = releases.declare(first, 1)
-        job = queue.add(None, id="order")
-        with fails_with("unsupported_version", "workflow orders with a version: .* level 8"):
-            trilog.Worker(queue).run()
-        with fails_with("unsupported_version", "a signal with an id: .* level 8"):
-            job.signal("go", id="first")
-        assert releases.effects == []
-        try:
-            releases.deploy(first, None)
-            reaches(job, "suspended")
-            releases.deploy(order(releases, "ship"), None, retries=1)
-            job.signal("go")
-            with fails_with("job_failed", "it may have compensated"):
-                job.result(PATIENCE)
-            assert job.status().attempts == 2
-        finally:
-            releases.stop()

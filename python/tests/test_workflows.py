@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 
 import pydantic
 import pytest
-from processes import PATIENCE, Server, eventually, fails_with
+from processes import PATIENCE, eventually, fails_with
 from test_resources import Image, without_collector
 
 import trilog
@@ -335,12 +335,3 @@ def test_a_failed_step_frees_its_variables(client, name, work, monkeypatch, is_a
         work(queue)
         queue.add(None)
         eventually(lambda: len(images) == 2 and not any(image() for image in images))
-
-
-def test_a_cluster_below_level_7_refuses_a_workflow(tmp_path):
-    with (
-        Server(tmp_path, "--max-level", "6") as server,
-        trilog.Client(server.address) as client,
-        fails_with("unsupported_version", "Cannot use workflow orders: .* level 7"),
-    ):
-        client.workflow("orders").add(None)

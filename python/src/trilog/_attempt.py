@@ -27,8 +27,6 @@ class Terms(TypedDict):
     keeps_results: bool
     #: It is omitted unless the queue stores the log lines of its jobs.
     keeps_logs: NotRequired[bool]
-    #: It is omitted below feature level 9.
-    stores_large_values: NotRequired[bool]
     timeout_seconds: NotRequired[float]
     lease_seconds: NotRequired[float]
     #: The monotonic time after which the supervisor releases a job that has not started.

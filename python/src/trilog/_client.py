@@ -176,12 +176,11 @@ class Client(_BaseClient):
         A step that fails is retried before the handler sees anything. Its final failure is raised
         as a `StepError`, and is stored if the handler goes on. An id lasts until its job has
         finished. By default, a workflow has a history, `reset_omitted`, an hour of grace for
-        invalid input, and an hour of timeout, which each stored step restarts. It needs feature
-        level 7.
+        invalid input, and an hour of timeout, which each stored step restarts.
 
-        `version` counts from 1, and needs feature level 8. Raise it whenever a release adds,
-        removes, renames or reorders steps or waits, and keep the old path for jobs with a lower
-        `job.version`. A worker receives no job in which a higher version has done anything new.
+        `version` counts from 1. Raise it whenever a release adds, removes, renames or reorders
+        steps or waits, and keep the old path for jobs with a lower `job.version`. A worker receives
+        no job in which a higher version has done anything new.
         """
         queue: Queue[Any, Any] = self.queue(
             name,

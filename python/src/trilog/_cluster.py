@@ -44,7 +44,7 @@ def cluster_of(response: dict[str, Any]) -> str | None:
 
 
 class KnownCluster:
-    """The cluster that a client uses. Servers of 0.5.0 do not name theirs."""
+    """The cluster that a client uses."""
 
     def __init__(self) -> None:
         self.id: str | None = None

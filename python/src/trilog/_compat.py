@@ -2,7 +2,6 @@
 
 import re
 
-from ._errors import TrilogError
 from ._sentences import Phrase, PhraseKind, Sentence, with_phrases
 
 #: A pattern's group is the name in its phrase. Of two matches that overlap, the earlier row wins.
@@ -32,24 +31,3 @@ def released_sentence(text: str) -> Sentence:
                 if kind:
                     placed.append((match.start(), Phrase(kind, match[0], *match.groups())))
     return with_phrases(text, sorted(placed))
-
-
-def refuses_request_ids(error: TrilogError) -> bool:
-    """Whether a server of release 0.5.0 has refused the field `request_id` in a batch."""
-    return "messages[0].request_id" in str(error)
-
-
-def is_unknown_parameter(error: TrilogError, name: str) -> bool:
-    """An earlier server has no code of its own for a parameter that it does not know yet."""
-    return str(error).startswith(f'Cannot use parameter "{name}": there is no such parameter')
-
-
-def level_8_refusal(error: TrilogError, parameter: str, action: str) -> TrilogError | None:
-    """Returns the error for a cluster that is too old for a parameter, if that has caused this."""
-    if not is_unknown_parameter(error, parameter) and error.code != "unsupported_version":
-        return None
-    reason = (
-        "that needs feature level 8. Upgrade the servers, and then run "
-        "`trilog cluster level --raise`"
-    )
-    return TrilogError("unsupported_version", f"Cannot {action}: {reason}")

@@ -36,8 +36,8 @@ class Departures:
         seconds = max(0, _clock.monotonic() - self._began - usual_seconds)
         self.silence.record_response(min(seconds, self.patience))
 
-    def is_due(self, is_connected: bool, level: float, usual_seconds: float) -> bool:
-        """`level` is the feature level that protects the request."""
+    def is_due(self, is_connected: bool, is_protected: bool, usual_seconds: float) -> bool:
+        """A request that has been sent leaves only if it is protected against late copies."""
         silence, url, now = self.silence, self._url, _clock.monotonic()
         has_rival = not is_connected and len(silence.urls) > 1
         if not (has_rival or silence.can_be_reported(url)):
@@ -45,7 +45,7 @@ class Departures:
         self._witnesses.summon(url)
         verdict = silence.verdict_on(url)
         if is_connected:
-            if silence.level < level or verdict == "heard":
+            if not is_protected or verdict == "heard":
                 return False
             due_at = self._sent_after + usual_seconds + self.patience
         else:

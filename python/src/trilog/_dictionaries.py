@@ -90,7 +90,7 @@ class HistoryDict(TypedDict):
 
 
 class SettingsDict(TypedDict):
-    """The current settings of a queue. An older server omits those that it does not have."""
+    """The current settings of a queue."""
 
     #: How often a failed job is retried before it becomes dead.
     retries: int
@@ -116,7 +116,7 @@ class SettingsDict(TypedDict):
     keep_results_seconds: float
     #: Whether jobs can store steps, wait, send messages, and be parents or children.
     steps: bool
-    #: Whether the group is a workflow. That implies `steps`, and needs feature level 7.
+    #: Whether the group is a workflow. That implies `steps`.
     workflow: bool
     #: The topic that gets a message for each job that ends, if any.
     outcomes: str | None
@@ -211,7 +211,7 @@ class JobDict(TypedDict):
     #: The time at which the job becomes or became ready.
     ready_at: str | None
     #: The time at which a running job's worker received it. A failover of the coordinator resets
-    #: it. It needs feature level 7.
+    #: it.
     started_at: NotRequired[str]
     #: The time at which the job became dead.
     died_at: str | None

@@ -9,7 +9,6 @@ from typing import Any, Generic
 from . import _clock as time
 from ._async_transport import AsyncTransport
 from ._cluster import ClusterRestoredError, cluster_of
-from ._compat import level_8_refusal
 from ._definition import Definition, topic_exists
 from ._errors import TrilogError, invalid
 from ._history import JobHistory, history_of
@@ -26,7 +25,7 @@ _HISTORY_TIMEOUT = 35
 _SHORT_POLL_SECONDS = 0.05
 #: The offsets of a queue jump by this much when a routine backup is restored.
 _OFFSET_JUMP = 10**12
-#: Asks for the ids of partitions. Servers up to 0.8.0 ignore it.
+#: Asks for the ids of partitions.
 PIN_HEADERS = {"trilog-pin": "true"}
 
 
@@ -263,13 +262,7 @@ class _Handle:
 
         path = self._queue.group_path("job", "signal")
         request = Request("POST", path, fields, is_inconclusive=is_inconclusive, kind="addition")
-        try:
-            return bool((yield from self._send(request))["stored"])
-        except TrilogError as error:
-            refusal = level_8_refusal(error, "signal_id", "send a signal with an id")
-            if signal_id is None or refusal is None:
-                raise
-            raise refusal from error
+        return bool((yield from self._send(request))["stored"])
 
     def _timeline(self) -> Operation[dict[str, Any]]:
         request = Request("GET", self._queue.group_path("job", "timeline"), self._reference)
@@ -318,7 +311,7 @@ class JobHandle(_Handle, Generic[Output]):
 
         With an `id`, such as that of a webhook, the signal instead queues behind those of its name.
         A job remembers its last 1,000 ids, and a signal with the same name and id succeeds without
-        an effect. An id needs feature level 8.
+        an effect.
         """
         return self._run(self._signal(name, value, id))
 

@@ -245,8 +245,8 @@ class Job(BaseJob[Input]):
         In a workflow, a step that fails raises `Suspended` and is retried. After the workflow's
         retries or its own fewer `retries`, or after a `PermanentError`, it raises `StepError`.
 
-        The value has up to 4 MiB as JSON, and those of all steps 64 MiB. Below feature level 9,
-        the limits are 256 and 512 KiB. Only `AsyncJob.step` takes a `timeout`.
+        The value has up to 4 MiB as JSON, and those of all steps 64 MiB. Only `AsyncJob.step`
+        takes a `timeout`.
         """
         if timeout is not None:
             reason = (
@@ -325,8 +325,8 @@ class Job(BaseJob[Input]):
     def save(self, name: str, value: object, *, messages: Iterable[NewMessage] = ()) -> None:
         """Stores a cursor, which is a JSON value that the job can overwrite.
 
-        `messages` are sent exactly once, if this value is stored. They need feature level 5. Of
-        concurrent saves, the one that was called last counts.
+        `messages` are sent exactly once, if this value is stored. Of concurrent saves, the one that
+        was called last counts.
 
         A job with a version may use cursors only inside a step. There, a save raises `Suspended`
         once the worker is stopping or the job is being cancelled.
@@ -368,7 +368,7 @@ class Job(BaseJob[Input]):
 
         With `refuse_late`, the job refuses these signals with `job_finished` once the wait has
         timed out, so that none is accepted and then never consumed. A later wait for them, or a
-        restart, accepts them again. That needs feature level 9.
+        restart, accepts them again.
         """
         return waits.signal_of(self._wait(waits.wait_for(name, signals, timeout, refuse_late)))
 
@@ -382,10 +382,10 @@ class Job(BaseJob[Input]):
     ) -> list[ChildOutcome[T]]:
         """Creates up to 1,000 jobs exactly once, and waits until all of them have ended.
 
-        Those that have not ended after `timeout` are cancelled. With `repairable`, which needs
-        feature level 6, a dead child has not ended, so that retrying it continues this job. In a
-        workflow, that holds by default, unless the child has raised a `PermanentError` or an
-        exception that its queue's `retry_for` excludes.
+        Those that have not ended after `timeout` are cancelled. With `repairable`, a dead child has
+        not ended, so that retrying it continues this job. In a workflow, that holds by default,
+        unless the child has raised a `PermanentError` or an exception that its queue's `retry_for`
+        excludes.
         """
         is_workflow = self._attempt.queue.is_workflow
         wait = waits.children(name, children, timeout, repairable, is_workflow=is_workflow)

@@ -24,9 +24,9 @@ from ._errors import TrilogError, invalid
 from ._interruptions import is_interruption
 
 MAX_VALUE_BYTES = 65_536
-#: The limit of a cursor and a restart's state, and at feature level 8 also of a step's value.
+#: The limit of a cursor and a restart's state, and of a step's value within one request.
 MAX_STEP_VALUE_BYTES = 256 * 1024
-#: The limit of a step's value from feature level 9.
+#: The limit of a step's value.
 MAX_LARGE_VALUE_BYTES = 4 * 1024 * 1024
 #: A server refuses deeper values, and pickle cannot pass much deeper ones to the supervisor.
 _MAX_DEPTH = 100
@@ -378,15 +378,10 @@ def _scalar(kind: Any, value: Any, path: str) -> Any:
         if is_enum:
             return kind(value)
         text = _typed(str, value, path)
-        return kind(text) if kind in (UUID, Decimal) else kind.fromisoformat(_with_offset(text))
+        return kind(text) if kind in (UUID, Decimal) else kind.fromisoformat(text)
     except (ValueError, ArithmeticError):
         raise ValueError(f"{path} is not a valid {kind.__name__}") from None
 
 
-def _with_offset(text: str) -> str:
-    """Python 3.10 does not read the Z with which JavaScript ends a time."""
-    return f"{text[:-1]}+00:00" if text.endswith("Z") else text
-
-
 def time_of(text: str) -> datetime:
-    return datetime.fromisoformat(_with_offset(text))
+    return datetime.fromisoformat(text)

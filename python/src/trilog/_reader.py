@@ -80,15 +80,7 @@ def _ask(
 ) -> Operation[Fields]:
     path = path_of("topics", topic, "partitions", str(whole_option("partition", partition)), route)
     timeout = RESPONSE_TIMEOUT + fields.get("wait_seconds", 0)
-    try:
-        return (
-            yield Request("GET", path, fields, timeout, is_abandoned=is_abandoned, cluster=cluster)
-        )
-    except TrilogError as error:
-        if error.code != "no_such_route":
-            raise
-        reason = "the server has release 0.9.0 or an earlier one. Upgrade all servers"
-        raise TrilogError("unsupported_version", f"Cannot read {topic!r}: {reason}") from error
+    return (yield Request("GET", path, fields, timeout, is_abandoned=is_abandoned, cluster=cluster))
 
 
 def find_offset(topic: str, partition: int, at: str | datetime) -> Operation[int]:

@@ -61,7 +61,7 @@ class RerunReport:
     left_out: list[LeftOutJobs]
     #: What the search could not examine, so that further jobs may have matched.
     omissions: list[SearchOmission]
-    #: The number of dead originals that this call has cancelled. Servers before 0.7.0 cancel none.
+    #: The number of dead originals that this call has cancelled.
     retired: int = 0
     #: The dead originals that were not cancelled, by reason.
     still_dead: list[StillDeadJobs] = field(default_factory=list)
@@ -70,11 +70,10 @@ class RerunReport:
 
 
 def switches(**given: bool) -> Fields:
-    """Servers before 0.8.0 refuse these parameters, so they are sent only if they are true."""
     for name, value in given.items():
         if not isinstance(value, bool):
             raise invalid(f"use option {name}", "it is neither True nor False")
-    return {name: True for name, value in given.items() if value}
+    return given
 
 
 def require_conditions(action: str, conditions: Mapping[str, object]) -> None:

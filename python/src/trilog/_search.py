@@ -47,7 +47,7 @@ class SearchFilter(TypedDict, total=False):
     since: datetime | timedelta | None
     #: The latest `time` of a job.
     until: datetime | timedelta | None
-    #: The earliest time at which a job finished or died. Servers before 0.7.0 refuse it.
+    #: The earliest time at which a job finished or died.
     ended_since: datetime | timedelta | None
     #: The latest time at which a job finished or died.
     ended_until: datetime | timedelta | None

@@ -10,14 +10,12 @@ from typing import Literal
 from . import _clock
 from ._http import endpoint_of
 
-#: From this feature level on, the cluster recognises or refuses the late copy of any change.
-LATE_COPIES_LEVEL = 8
 #: A load balancer is expected to stop using a silent server within this time.
 DOUBT_SECONDS = 60
 #: For this long after a server's return, its connections may still wait for TCP to resend.
 RETURN_SECONDS = 10
 _WRITE_ROUTES = ("step", "save", "wait", "version", "restart", "upload")
-#: A lease or a registration fences these routes at every level.
+#: A lease or a registration fences these routes.
 _FENCED_ROUTES = frozenset(
     ("renew", "done", "retry", "release", "reject", "producer", "consumer", *_WRITE_ROUTES)
 )
@@ -25,20 +23,17 @@ _FENCED_ROUTES = frozenset(
 Verdict = Literal["heard", "doubtful", "silent"]
 
 
-def protecting_level(method: str, path: str, has_identity: bool) -> float:
-    """Returns the feature level from which a repeated request has no second effect."""
-    if method == "GET" or path == "/jobs/search" or path.endswith(("/download", "/values")):
-        return 0
-    if has_identity or path.endswith("/log"):
-        return LATE_COPIES_LEVEL
-    return 0 if path.rpartition("/")[2] in _FENCED_ROUTES else math.inf
+def is_protected(method: str, path: str, has_identity: bool) -> bool:
+    """Returns whether a late copy of the request has no second effect."""
+    is_read = method == "GET" or path == "/jobs/search" or path.endswith(("/download", "/values"))
+    is_recognised = has_identity or path.endswith("/log")
+    return is_read or is_recognised or path.rpartition("/")[2] in _FENCED_ROUTES
 
 
 class Silence:
     def __init__(self, urls: Sequence[str]) -> None:
         self.urls = tuple(dict.fromkeys(urls))
-        self.level = 0
-        #: The servers that have responded at each URL. Old and single servers have no names.
+        #: The servers that have responded at each URL. A single server has no name.
         self._names: dict[str, frozenset[str]] = {}
         #: The current report of each stream.
         self._reports: list[Sequence[str]] = [(), ()]

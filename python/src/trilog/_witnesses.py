@@ -157,7 +157,7 @@ class _Listener:
             return
         self._record_greeting(url)
         if status < 500:
-            # An old server lacks the route, and repeating a wrong password would lock its user out.
+            # A proxy may lack the route, and repeating a wrong password would lock its user out.
             # A server that succeeds without a stream may only be starting.
             rest = _OUTAGE_PAUSE_SECONDS if status == 200 else _REST_SECONDS
             self._witnesses.resting_until[url] = _clock.monotonic() + rest
@@ -174,7 +174,6 @@ class _Listener:
         try:
             fields = json.loads(data)
             names = [str(name) for name in fields["silent"]]
-            self._silence.level = int(fields["level"])
             if (seconds := fields["seconds_since_return"]) is not None:
                 self._silence.record_return(float(seconds))
         except (ValueError, LookupError, TypeError) as error:

@@ -3,7 +3,6 @@
 from collections.abc import Mapping
 from typing import Any
 
-from ._compat import is_unknown_parameter
 from ._errors import TrilogError, invalid
 from ._options import Fields
 
@@ -50,18 +49,6 @@ def stored_defaults(settings: Fields, current: Fields) -> Fields:
     if not current.get("timeout_seconds"):
         defaults["timeout_seconds"] = HOUR_SECONDS
     return {name: value for name, value in defaults.items() if name not in settings}
-
-
-def unsupported(name: str, error: TrilogError) -> TrilogError | None:
-    """Returns the error for a cluster without workflows, if that has caused this one."""
-    is_unknown = any(is_unknown_parameter(error, one) for one in ("workflow", "hold_ids"))
-    if not is_unknown and error.code != "unsupported_version":
-        return None
-    reason = (
-        "workflows need feature level 7. Upgrade the servers, and then run "
-        "`trilog cluster level --raise`. Until then, declare a queue with steps=True"
-    )
-    return TrilogError("unsupported_version", f"Cannot use workflow {name}: {reason}")
 
 
 def _refusal(option: str) -> TrilogError:

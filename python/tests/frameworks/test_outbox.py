@@ -209,19 +209,6 @@ def test_an_old_read_is_not_sent(db, queue, relay):
     assert jobs_of(queue) == []
 
 
-def test_an_older_server_gets_no_request_ids(db, queue, relay):
-    def send(transport, request, original=Transport.send):
-        if "request_id" in (request.fields or {}).get("messages", [{}])[0]:
-            reason = "messages[0].request_id: there is no such parameter"
-            raise TrilogError("invalid_argument", f"Cannot use parameter {reason}")
-        return original(transport, request)
-
-    outbox.add(db, queue, 1)
-    with mock.patch.object(Transport, "send", send):
-        relay().flush()
-    assert inputs_of(queue, 1) == [1]
-
-
 def test_a_connection_that_hangs_is_replaced(db, queue, relay):
     outbox.add(db, queue, 1)
     answer, hanging = threading.Event(), relay()

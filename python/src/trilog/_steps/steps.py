@@ -625,7 +625,6 @@ class Steps:
         self.go_on(name)
         if self.workflow is not None:
             self.workflow.failed.go_on()
-        # An older server refuses even an empty list.
         sent = {"messages": self.outgoing.traced(listed.messages)} if listed.messages else {}
         return self._save(name, {**fields, **sent})
 

@@ -15,9 +15,6 @@ def open_transaction() -> str | None:
     settings = getattr(sys.modules.get("django.conf"), "settings", None)
     if connections is None or settings is None or not settings.configured:
         return None
-    # Earlier versions neither list their open connections nor mark the transactions of tests.
-    if sys.modules["django"].VERSION < (4, 1):
-        return None
     for connection in connections.all(initialized_only=True):
         blocks = getattr(connection, "atomic_blocks", ())
         if not all(getattr(block, "_from_testcase", False) for block in blocks):

@@ -67,9 +67,7 @@ def wait_for(
             )
         if not isinstance(refuse_late, bool):
             raise invalid(f"begin wait {name!r}", "refuse_late is neither True nor False")
-        # A server of an earlier release refuses a field that it does not know.
-        refusal = {"refuse_late": True} if refuse_late else {}
-        return {"signals": names, **_timeout(timeout), **refusal}
+        return {"signals": names, **_timeout(timeout), "refuse_late": refuse_late}
 
     return Wait(name, "signal", fields)
 
@@ -91,7 +89,6 @@ def children(
             raise invalid(f"create the children of {name!r}", reason)
         if not isinstance(repairable, bool | None):
             raise invalid("use option repairable", "it is neither True nor False")
-        # An older server refuses the field, even if it is false.
         option = {"repairable": True} if repairable else {}
         if repairable is None and is_workflow:
             option = {"report_permanent": True}

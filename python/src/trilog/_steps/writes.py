@@ -30,9 +30,6 @@ def storable_step(attempt: Attempt, value: object, action: str, kind: Any) -> Fi
     """Returns the fields for a step. They also have `value_json` if `value` cannot be sent."""
     if value is None:
         return {}
-    if not attempt.terms.get("stores_large_values"):
-        remark = f". From feature level 9 on, the limit is {MAX_LARGE_VALUE_BYTES:,}"
-        return {"value": _checked(attempt, value, action, kind, MAX_STEP_VALUE_BYTES, remark)[0]}
     plain, text = _checked(attempt, value, action, kind, MAX_LARGE_VALUE_BYTES)
     needs_text = len(text) > _SHORT_CHARACTERS and (
         len(text.encode()) > MAX_STEP_VALUE_BYTES or sum(map(text.count, ",:[{")) > _MAX_ITEMS
@@ -41,13 +38,13 @@ def storable_step(attempt: Attempt, value: object, action: str, kind: Any) -> Fi
 
 
 def _checked(
-    attempt: Attempt, value: object, action: str, kind: Any, max_bytes: int, remark: str = ""
+    attempt: Attempt, value: object, action: str, kind: Any, max_bytes: int
 ) -> tuple[Any, str]:
     """A retry would return the same value, so a bad one makes the job dead."""
     try:
         return attempt.queue.values.stored_with_text(value, kind, action, max_bytes)
     except TrilogError as error:
-        advice = f"{remark}. Store it elsewhere, and keep a reference to it"
+        advice = ". Store it elsewhere, and keep a reference to it"
         fatal = awaiting_repair(f"{error}{advice if error.code == 'value_too_large' else ''}")
         attempt.end("reject", {"error": str(fatal)}, fatal)
         raise fatal from error
@@ -79,7 +76,7 @@ def _request(attempt: Attempt, route: str, fields: Fields) -> Request:
         timeout=math.inf,
         is_obsolete=lambda: attempt.end_reason is not None,
         cluster=attempt.terms.get("cluster"),
-        headers=_KNOWS_LARGE_VALUES if attempt.terms.get("stores_large_values") else None,
+        headers=_KNOWS_LARGE_VALUES,
     )
 
 

@@ -111,7 +111,7 @@ def _bytes_in(fields: Fields, name: str) -> bytes:
 
 def entry_of(fields: Fields) -> KvEntry:
     expiry = fields["expires_at"]
-    expires_at = expiry and datetime.fromisoformat(expiry.replace("Z", "+00:00"))
+    expires_at = expiry and datetime.fromisoformat(expiry)
     key, value = _bytes_in(fields, "key"), _bytes_in(fields, "value")
     return KvEntry(fields["key"], key, value, fields["revision"], expires_at)
 

@@ -1,17 +1,12 @@
 """The identity with which a worker takes the jobs of one queue. Nothing here does I/O."""
 
-import math
 import uuid
 from collections.abc import Collection
 
-from .. import _clock as time
 from .._options import Fields
 
 #: The most jobs that one request can list.
 MAX_HELD = 10_000
-#: The codes with which an earlier release, or a cluster below feature level 5, refuses an identity.
-REFUSALS = ("invalid_argument", "unsupported_version")
-_RETRY_AFTER_REFUSAL_SECONDS = 60
 
 
 class Identity:
@@ -22,22 +17,15 @@ class Identity:
         self._sequence = 0
         #: The first request whose list would release all forgotten jobs, or None if there are none.
         self._list_from: int | None = None
-        self._refused_at = -math.inf
         self.is_accepted = False
         self.has_left = False
 
     @property
-    def is_offered(self) -> bool:
-        return time.monotonic() - self._refused_at >= _RETRY_AFTER_REFUSAL_SECONDS
-
-    @property
     def must_list(self) -> bool:
-        return self._list_from is not None and self.is_offered
+        return self._list_from is not None
 
     def next_request(self, demand: Fields, held: Collection[str]) -> Fields:
         """Returns the fields of one attempt of `take`. A request for no jobs always lists them."""
-        if not self.is_offered:
-            return demand
         self._sequence += 1
         listed = {"held": list(held)} if self.must_list or demand["max"] == 0 else {}
         return {**demand, "worker": self._id, "sequence": self._sequence, **listed}
@@ -46,12 +34,7 @@ class Identity:
         """The cluster may have leased jobs to this worker that the worker will never end."""
         self._list_from = self._sequence + 1
 
-    def record_refusal(self) -> None:
-        self._refused_at = time.monotonic()
-
     def record_success(self, request: Fields) -> None:
-        if "worker" not in request:
-            return
         self.is_accepted = True
         if "held" in request and request["sequence"] >= (self._list_from or 0):
             self._list_from = None

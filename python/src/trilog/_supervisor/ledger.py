@@ -156,17 +156,13 @@ class Ledger:
     def remove(self, assignment: Assignment, crash: str | None) -> None:
         """Releases the jobs of a process that has ended. A `crash` fails those that had started."""
         self.assignments.remove(assignment)
-        identity = self._leases.identity
         for name in list(assignment.open):
             if name in assignment.unstarted:
                 self._close(assignment, name, "release", self._unstarted)
             elif crash is None:
                 self._close(assignment, name, "release", AT_ONCE)
-            elif identity.is_accepted and identity.is_offered:
-                self._close(assignment, name, "retry", {"error": crash, "abandoned": True})
             else:
-                # In an older cluster, only the expiry of its lease makes the job a suspect.
-                self._close(assignment, name, None, {})
+                self._close(assignment, name, "retry", {"error": crash, "abandoned": True})
         self._on_change()
 
     def _close(self, assignment: Assignment, name: str, route: str | None, fields: Fields) -> None:

@@ -8,12 +8,10 @@ from collections.abc import Callable
 
 from .. import _clock
 from .._cluster import ClusterRestoredError, cluster_of
-from .._compat import level_8_refusal
 from .._errors import TrilogError
 from .._options import Fields
 from .._requests import RESPONSE_TIMEOUT, Request, is_outage
 from .arrival import ArrivalReader
-from .identity import REFUSALS
 from .leases import Leases
 from .preparation import prepare
 from .wakeup import Wakeup
@@ -22,7 +20,7 @@ log = logging.getLogger("trilog")
 
 #: The coordinator of an idle queue rests while all polls last this long.
 _LONG_POLL_SECONDS = 10
-#: A stop must wait for a poll without an identity, and one that only prefetches is soon outdated.
+#: A poll that only prefetches is soon outdated.
 _SHORT_POLL_SECONDS = 1
 #: An outage is logged once it has lasted this long.
 _OUTAGE_SECONDS = 3
@@ -146,8 +144,7 @@ class Polls:
     async def _list_jobs(self, response_timeout: float | None = None) -> None:
         """Ends a waiting poll, and releases the jobs that the supervisor does not know of."""
         try:
-            if self._identity.is_offered:
-                await self._send(_NO_JOBS, None, response_timeout)
+            await self._send(_NO_JOBS, None, response_timeout)
         except TrilogError as error:
             log.debug("Unknown jobs will return only when their lease expires: %s", error)
 
@@ -157,7 +154,7 @@ class Polls:
         is_obsolete: Callable[[], bool] | None,
         response_timeout: float | None = None,
     ) -> Fields | None:
-        """Returns None if the identity is refused, or a later request has overtaken this one."""
+        """Returns None if a later request has overtaken this one."""
         wait_seconds = self._poll_seconds(demand)
         demand = {**demand, "wait_seconds": wait_seconds, "worker_name": self._worker_name}
         queue = self._leases.queue
@@ -189,12 +186,6 @@ class Polls:
         try:
             response = await self._leases.transport.send(request)
         except TrilogError as error:
-            action = f"run workflow {queue.name} with a version"
-            if queue.version and (refusal := level_8_refusal(error, "version", action)):
-                raise refusal from error
-            if error.code in REFUSALS and "worker" in fields:
-                self._identity.record_refusal()
-                return None
             self._identity.record_forgotten_jobs()
             if error.code == "fenced":
                 return None
@@ -208,7 +199,7 @@ class Polls:
             self._on_arrival()
 
     def _poll_seconds(self, demand: Fields) -> int:
-        if demand["immediate"] == 0 or not self._identity.is_offered:
+        if demand["immediate"] == 0:
             return _SHORT_POLL_SECONDS
         # A poll that a server never answers must be repeated before the lease of its jobs expires.
         return max(_SHORT_POLL_SECONDS, min(_LONG_POLL_SECONDS, int(self._leases.seconds / 3)))

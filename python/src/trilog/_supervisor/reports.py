@@ -73,12 +73,6 @@ class Reports:
             self._pass_on(result)
 
     async def _after_refusal(self, route: str, items: list[Fields], error: TrilogError) -> None:
-        is_unknown = error.code in (*INVALID_ITEM, "unsupported_version")
-        if is_unknown and route == "retry" and any("mismatch" in item for item in items):
-            # A cluster below feature level 8 does not count stopped jobs.
-            for item in items:
-                item.pop("mismatch", None)
-            return await self._report(route, items)
         if error.code not in (*INVALID_ITEM, "internal"):
             raise error
         if len(items) > 1:

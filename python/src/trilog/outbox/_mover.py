@@ -7,7 +7,6 @@ from collections.abc import Callable
 
 from .. import _clock
 from .._batches import MAX_BATCH, batches
-from .._compat import refuses_request_ids
 from .._definition import Definition
 from .._errors import TrilogError, invalid
 from .._event import EventDefinition
@@ -26,7 +25,7 @@ _REQUEST_SECONDS = 5
 _BATCH_CHARACTERS = 1_000_000
 _CAUSED_BY_ROW = ("invalid_argument", "malformed", "message_too_large")
 #: With these codes, a job is unknown or can never be looked up by this relay.
-_FINAL_LOOKUP_CODES = ("no_such_job", "no_such_group", "not_authorized", "unsupported_version")
+_FINAL_LOOKUP_CODES = ("no_such_job", "no_such_group", "not_authorized")
 
 _Job = tuple[Row, Fields]
 _Stopwatch = Callable[[], float]
@@ -162,14 +161,7 @@ class Mover:
         request = Request(
             "POST", path, fields, is_obsolete=is_obsolete, kind="addition", is_retry=True
         )
-        try:
-            self._transport.send(request)
-        except TrilogError as error:
-            # Without this field, only the job's id prevents duplicates.
-            if not refuses_request_ids(error) or "request_id" not in messages[0]:
-                raise
-            plain = [{name: one[name] for name in one if name != "request_id"} for one in messages]
-            self._post(plain, age_of_read)
+        self._transport.send(request)
 
     def _mark_invalid(self, row: Row, error: TrilogError) -> None:
         reason = "".join(one if one.isprintable() else repr(one)[1:-1] for one in str(error))

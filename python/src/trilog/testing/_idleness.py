@@ -17,7 +17,7 @@ _FINISHED = (
     "trilog_jobs_expired_total",
     "trilog_jobs_lost_total",
 )
-#: All metrics on which idleness depends. One that an older server lacks counts as 0.
+#: All metrics on which idleness depends.
 SIGNALS = frozenset({_JOBS, _HISTORY_LAG, *_UNSENT, *_FINISHED})
 
 

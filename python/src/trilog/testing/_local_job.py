@@ -257,7 +257,7 @@ class LocalJob:
         job = {**self._delivered(), "attempt": self.attempt, "last_attempt": self.attempt > retries}
         keeps_results = has_steps or settings.get("keep_results_seconds") != 0
         terms: Terms = {"retries": retries, "keeps_results": keeps_results, "keeps_logs": True}
-        return Delivery(self, job, {**terms, "stores_large_values": True})
+        return Delivery(self, job, terms)
 
     def _end_wait(self, delivery: Delivery) -> Generator[LocalRun, None, bool]:
         """Stores the answer of a wait, or returns False if it has none."""

@@ -28,7 +28,6 @@ _TERMS: Terms = {
     "retries": math.inf,
     "keeps_results": True,
     "keeps_logs": True,
-    "stores_large_values": True,
 }
 
 

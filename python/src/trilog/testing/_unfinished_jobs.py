@@ -2,7 +2,6 @@
 
 from collections.abc import Callable
 
-from .._compat import level_8_refusal
 from .._definition import Definition
 from .._errors import TrilogError
 from .._json import dumps
@@ -14,13 +13,8 @@ from .._steps.names import restart_key
 
 def read_page(queue: Definition, after: str | None) -> Operation[Fields]:
     fields = {"idempotency_keys": "true", **({} if after is None else {"after": after})}
-    try:
-        with queue.own_errors():
-            return (yield Request("GET", queue.group_path("jobs"), fields))
-    except TrilogError as error:
-        if refusal := level_8_refusal(error, "idempotency_keys", "replay jobs"):
-            raise refusal from error
-        raise
+    with queue.own_errors():
+        return (yield Request("GET", queue.group_path("jobs"), fields))
 
 
 def read_timeline(queue: Definition, address: str) -> Operation[Fields]:
