@@ -7,7 +7,7 @@ from its argument, runs them, and prints their outcomes as JSON.
 import asyncio
 import json
 import sys
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import trilog
 from trilog.testing import run_job
@@ -61,7 +61,7 @@ def begin(job, instruction):
         case "sleep":
             return job.sleep(name, 0.05)
         case "until":
-            return job.sleep_until(name, datetime(2020, 1, 1, tzinfo=timezone.utc))
+            return job.sleep_until(name, datetime(2020, 1, 1, tzinfo=UTC))
         case "wait":
             timeout = instruction.get("seconds")
             return job.wait_for(name, signals=instruction["signals"], timeout=timeout)

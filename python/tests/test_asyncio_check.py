@@ -2,8 +2,6 @@
 
 import asyncio
 
-import pytest
-
 import trilog
 from trilog._steps import asyncio_check, task_groups
 from trilog._worker.host import Host
@@ -19,8 +17,6 @@ def rename_callback(monkeypatch, function, callback):
         return constant.replace(co_qualname="renamed")
 
     code = function.__code__
-    if not hasattr(code, "co_qualname"):
-        pytest.skip("the code of Python 3.10 has no qualified names")
     monkeypatch.setattr(
         function, "__code__", code.replace(co_consts=(*map(renamed, code.co_consts),))
     )
@@ -49,7 +45,6 @@ def test_a_changed_wait_is_found(monkeypatch):
     assert asyncio_check.unrecognised_situations() == ["a race that is lost"]
 
 
-@pytest.mark.skipif(not hasattr(asyncio, "TaskGroup"), reason="Python 3.10 has no task groups")
 def test_a_changed_task_group_is_found(monkeypatch):
     monkeypatch.setattr(task_groups, "errors_of", lambda group: [])
     assert asyncio_check.unrecognised_situations() == ["a task group that has failed"]

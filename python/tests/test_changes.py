@@ -7,11 +7,11 @@ import random
 import uuid
 from collections import deque
 from dataclasses import dataclass, make_dataclass
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Annotated, Any, Literal, NamedTuple, NewType
+from typing import Annotated, Any, Literal, NamedTuple, NewType, NotRequired, TypeAliasType
 
 import pytest
 from processes import fails_with
@@ -27,7 +27,7 @@ from pydantic import (
     SecretStr,
     create_model,
 )
-from typing_extensions import NotRequired, TypeAliasType, TypedDict
+from typing_extensions import TypedDict
 
 import trilog
 from trilog import _json
@@ -88,7 +88,7 @@ def sent_through(kind, value, **options):
     [
         (dict[uuid.UUID, int], {uuid.UUID(int=7): 1}),
         (dict[date, list[dict[Decimal, int]]], {date(2030, 5, 17): [{Decimal("1.10"): 1}]}),
-        (dict[datetime, int], {datetime(2030, 5, 17, tzinfo=timezone.utc): 1}),
+        (dict[datetime, int], {datetime(2030, 5, 17, tzinfo=UTC): 1}),
         (dict[Color, int], {Color.RED: 1}),
         (dict[Level, int], {Level.LOW: 1}),
         (dict[UserId, int], {907: 1, 15: 2}),

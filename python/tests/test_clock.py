@@ -6,13 +6,12 @@ import dataclasses
 import datetime
 import re
 import runpy
-import sys
 import time
 from pathlib import Path
-from types import SimpleNamespace
 
 import freezegun
 import pytest
+import time_machine
 from processes import PATIENCE
 
 import trilog
@@ -144,9 +143,16 @@ def test_a_type_that_is_declared_in_frozen_time_is_read_then_and_later():
     assert _json.convert(Visit, value, "read") == expected
 
 
-def test_the_clocks_use_the_escape_hatch_of_time_machine(monkeypatch):
-    hatch = SimpleNamespace(is_travelling=lambda: True, time=SimpleNamespace(time=lambda: 1))
-    monkeypatch.setitem(sys.modules, "time_machine", SimpleNamespace(escape_hatch=hatch))
-    assert (_clock.wall(), _clock.is_frozen()) == (1, False)
-    hatch.time.monotonic = lambda: 2
-    assert (_clock.monotonic(), _clock.is_frozen()) == (2, True)
+def test_the_clocks_keep_running_under_time_machine():
+    began, now = _clock.monotonic(), _clock.wall()
+    with time_machine.travel(0, tick=False):
+        assert _clock.application_time() == 0
+        assert _clock.wall() >= now and _clock.monotonic() >= began
+        assert not _clock.is_frozen()
+
+
+def test_an_applications_own_subclass_of_datetime_is_kept(frozen):
+    class Moment(_clock.real_type(datetime.datetime)):
+        pass
+
+    assert _clock.real_type(Moment) is Moment

@@ -26,7 +26,7 @@ CHILDREN = {
     "gather": lambda: asyncio.gather(leave(), leave()),
     "task": lambda: asyncio.create_task(leave()),
     "nested": lambda: asyncio.create_task(asyncio.wait_for(leave(), PATIENCE)),
-    **({"group": in_group} if sys.version_info >= (3, 11) else {}),
+    "group": in_group,
 }
 
 

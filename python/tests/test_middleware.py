@@ -1,7 +1,6 @@
 """These tests check what surrounds a handler: middleware, decorators, `retry_for` and logs."""
 
 import asyncio
-import builtins
 import contextlib
 import functools
 import logging
@@ -93,7 +92,6 @@ def test_only_the_exceptions_of_retry_for_are_retried(offline, error, attempts):
         queue.handler(retry_for=error)
 
 
-@pytest.mark.skipif(not hasattr(builtins, "ExceptionGroup"), reason="needs Python 3.11")
 @pytest.mark.parametrize(
     ("members", "route", "decisive"),
     [
@@ -105,7 +103,7 @@ def test_only_the_exceptions_of_retry_for_are_retried(offline, error, attempts):
     ],
 )
 def test_the_most_severe_exception_of_a_group_decides(offline, members, route, decisive):
-    queue, group = offline.queue("q", retries=0), builtins.ExceptionGroup
+    queue, group = offline.queue("q", retries=0), ExceptionGroup
     verdicts = []
 
     @queue.handler(retry_for=OSError)
@@ -117,7 +115,6 @@ def test_the_most_severe_exception_of_a_group_decides(offline, members, route, d
     assert verdicts == [(route, cause, getattr(cause, "delay", None))]
 
 
-@pytest.mark.skipif(not hasattr(asyncio, "TaskGroup"), reason="needs Python 3.11")
 def test_a_task_group_does_not_hide_a_permanent_error(offline):
     queue, error = offline.queue("q"), trilog.PermanentError("the card is blocked")
 

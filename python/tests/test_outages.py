@@ -8,7 +8,7 @@ import json
 import socket
 import sqlite3
 from concurrent.futures import ThreadPoolExecutor
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from unittest import mock
 
 import pytest
@@ -271,7 +271,7 @@ HANDLERS = {
     "save": lambda job, new: job.save("a", 1),
     "send": lambda job, new: job.send(new, 1),
     "sleep": lambda job, new: job.sleep("a", 1),
-    "sleep_until": lambda job, new: job.sleep_until("a", datetime.now(timezone.utc)),
+    "sleep_until": lambda job, new: job.sleep_until("a", datetime.now(UTC)),
     "wait_for": lambda job, new: job.wait_for("a"),
     "children": lambda job, new: job.children("a", [new.child(1)]),
     "restart": lambda job, new: job.restart(1),

@@ -17,8 +17,6 @@ import trilog
 from trilog._steps import thread_order
 from trilog.testing import run_job
 
-needs_task_groups = pytest.mark.skipif(sys.version_info < (3, 11), reason="needs Python 3.11")
-
 
 class Shop:
     """Records the steps that succeed. A step with `busy` fails once first."""
@@ -64,7 +62,7 @@ async def with_timeout(step):
     "limited",
     [
         lambda step: asyncio.wait_for(step, 0.01),
-        pytest.param(with_timeout, marks=needs_task_groups),
+        with_timeout,
     ],
 )
 def test_a_step_that_has_timed_out_does_not_follow_its_refund(client, name, work, shop, limited):
@@ -74,7 +72,7 @@ def test_a_step_that_has_timed_out_does_not_follow_its_refund(client, name, work
     async def fulfil(job):
         try:
             await limited(shop.step(job, "ship", hangs=True))
-        except asyncio.TimeoutError:
+        except TimeoutError:
             return await shop.refund(job)
 
     work(queue)
@@ -171,7 +169,6 @@ def test_a_retry_repeats_a_deferred_failure_unless_it_was_compensated(
     assert len(calls) == (20 if compensates else 40)
 
 
-@needs_task_groups
 def test_a_retry_gives_up_no_step_that_its_task_group_cancels(orders, shop):
     async def optional(job):
         with contextlib.suppress(trilog.StepError):
@@ -237,7 +234,6 @@ def failing_once():
     return fail
 
 
-@needs_task_groups
 @pytest.mark.parametrize("form", GROUPS)
 def test_a_task_group_is_retried_before_a_step_in_finally(orders, shop, form):
     fail = failing_once()
@@ -252,7 +248,6 @@ def test_a_task_group_is_retried_before_a_step_in_finally(orders, shop, form):
     assert list(map(str, run.errors)) == ["503"]
 
 
-@needs_task_groups
 @pytest.mark.parametrize(
     ("error", "unlocks", "tries"),
     [(ValueError, True, 3), (trilog.PermanentError, True, 1), (ValueError, False, 1)],

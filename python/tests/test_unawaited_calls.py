@@ -2,7 +2,7 @@
 
 import asyncio
 import inspect
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from unittest import mock
 
 import pytest
@@ -18,7 +18,7 @@ CALLS = {
     "step": lambda job: job.step("a", lambda _: 1),
     "save": lambda job: job.save("a", 1),
     "sleep": lambda job: job.sleep(name="a", duration=1),
-    "sleep_until": lambda job: job.sleep_until("a", datetime.now(timezone.utc)),
+    "sleep_until": lambda job: job.sleep_until("a", datetime.now(UTC)),
     "wait_for": lambda job: job.wait_for("a"),
     "children": lambda job: job.children("a", []),
     "restart": lambda job: job.restart("a"),

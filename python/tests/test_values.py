@@ -4,14 +4,14 @@ import enum
 import json
 import pickle
 from dataclasses import dataclass, field
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from decimal import Decimal
-from typing import Annotated, Generic, Literal, TypeVar
+from typing import Annotated, Generic, Literal, NotRequired, Required, TypeVar
 
 import pydantic
 import pytest
 from processes import fails_with
-from typing_extensions import NotRequired, Required, TypedDict
+from typing_extensions import TypedDict
 
 import trilog
 from trilog._json import as_json, convert
@@ -42,7 +42,7 @@ class Order:
 
 
 def test_nested_dataclasses_and_models_survive_json():
-    buyer = Buyer(fullName="Ann", born=datetime(2000, 1, 2, tzinfo=timezone.utc))
+    buyer = Buyer(fullName="Ann", born=datetime(2000, 1, 2, tzinfo=UTC))
     order = Order([Item(Size.SMALL, Decimal("1.10"))], buyer, "fast", {1: ("a", 2)})
     assert convert(Order, as_json(order, "send"), "read") == order
 
@@ -124,7 +124,7 @@ def test_a_value_has_at_most_100_levels():
 def test_values_from_javascript_are_accepted():
     item = convert(Item, {"size": "small", "price": "2", "weight": 2, "newer": 1}, "read")
     assert repr(item.weight) == "2.0"
-    assert convert(datetime, "2030-05-17T01:02:03.000Z", "read").tzinfo == timezone.utc
+    assert convert(datetime, "2030-05-17T01:02:03.000Z", "read").tzinfo == UTC
 
 
 @pytest.mark.parametrize(

@@ -206,7 +206,6 @@ def test_a_run_regains_a_slot_before_it_starts_a_step(client, name, work, monkey
     assert events.index("other ends") < events.index("new")
 
 
-@pytest.mark.skipif(not hasattr(asyncio, "TaskGroup"), reason="it needs Python 3.11")
 def test_a_stored_failure_does_not_cancel_a_task_before_its_stored_steps(client, name, work):
     queue = client.workflow(name, version=1)
 

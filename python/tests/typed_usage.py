@@ -3,9 +3,7 @@
 import contextlib
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import Any, Literal, TypeVar, cast
-
-from typing_extensions import assert_type
+from typing import Any, Literal, assert_type, cast
 
 import trilog
 
@@ -64,10 +62,9 @@ assert_type(
 assert_type(
     trilog.Client().queue("mixed", input=Order, output=int | None), trilog.Queue[Order, int | None]
 )
-T = TypeVar("T")
 
 
-def declare(name: str, kind: type[T] | None = None) -> trilog.Queue[T, Any]:
+def declare[T](name: str, kind: type[T] | None = None) -> trilog.Queue[T, Any]:
     return trilog.Client().queue(name, input=kind)
 
 

@@ -103,12 +103,12 @@ def parameters_of(arguments: ast.arguments) -> list[str]:
 
     positional = [*arguments.posonlyargs, *arguments.args]
     defaults = [None] * (len(positional) - len(arguments.defaults)) + arguments.defaults
-    texts = list(map(text, positional, defaults))
+    texts = list(map(text, positional, defaults, strict=False))
     if any(argument.arg != "self" for argument in arguments.posonlyargs):
         texts.insert(len(arguments.posonlyargs), "/")
     if arguments.vararg or arguments.kwonlyargs:
         texts.append(f"*{text(arguments.vararg) if arguments.vararg else ''}")
-    texts += map(text, arguments.kwonlyargs, arguments.kw_defaults)
+    texts += map(text, arguments.kwonlyargs, arguments.kw_defaults, strict=False)
     if arguments.kwarg:
         texts.append(f"**{text(arguments.kwarg)}")
     return [text for text in texts if text != "self"]

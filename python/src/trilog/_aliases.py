@@ -9,9 +9,9 @@ import dataclasses
 import functools
 import types
 from collections import abc
-from typing import Annotated, Any, Union, get_args, get_origin
+from typing import Annotated, Any, Union, get_args, get_origin, get_type_hints
 
-from typing_extensions import get_type_hints, is_typeddict
+from typing_extensions import is_typeddict
 
 _Path = tuple[str | int, ...]
 
@@ -96,7 +96,7 @@ def _renamed(kind: Any, value: Any) -> Any:
         return _renamed(_field_types(origin)["root"], value)
     if isinstance(value, list):
         if origin is tuple and ... not in arguments and len(arguments) == len(value):
-            return list(map(_renamed, arguments, value))
+            return list(map(_renamed, arguments, value, strict=False))
         has_items = arguments and not issubclass(origin, abc.Mapping)
         return [_renamed(arguments[0], item) for item in value] if has_items else value
     if _field_types(origin):
@@ -143,7 +143,7 @@ def _has_path(value: Any, path: _Path) -> bool:
             return False
         try:
             value = value[key]  # type: ignore[index]
-        except (LookupError, TypeError):
+        except LookupError, TypeError:
             return False
     return True
 

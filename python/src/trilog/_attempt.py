@@ -2,9 +2,7 @@
 
 import threading
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
-
-from typing_extensions import NotRequired, TypedDict
+from typing import TYPE_CHECKING, Any, NamedTuple, NotRequired, Protocol, TypedDict
 
 from ._attempt_log import AttemptLog, Line
 from ._definition import Definition, topic_exists
@@ -37,10 +35,10 @@ class Terms(TypedDict):
 class Reporter(Protocol):
     """Takes the reports about attempts to the cluster."""
 
-    def report(self, attempt: "Attempt", route: str | None, fields: Fields) -> None:
+    def report(self, attempt: Attempt, route: str | None, fields: Fields) -> None:
         """Sends an outcome to a route such as `done`. None means that the cluster needs none."""
 
-    def report_progress(self, attempt: "Attempt", value: object) -> None: ...
+    def report_progress(self, attempt: Attempt, value: object) -> None: ...
 
     def report_line(self, address: str, line: Line) -> None: ...
 
@@ -49,18 +47,18 @@ class Reporter(Protocol):
     def is_draining(self) -> bool:
         """Whether the worker is stopping, and may not have the time for another step."""
 
-    def restart_timeout(self, attempt: "Attempt") -> None: ...
+    def restart_timeout(self, attempt: Attempt) -> None: ...
 
 
 class SlotOwner(Protocol):
     """Lets other jobs use the slot of a run that only waits for its handler's remaining calls."""
 
-    def vacate_slot(self, attempt: "Attempt") -> None: ...
+    def vacate_slot(self, attempt: Attempt) -> None: ...
 
-    def regain_slot(self, attempt: "Attempt", wake: Callable[[], object]) -> None:
+    def regain_slot(self, attempt: Attempt, wake: Callable[[], object]) -> None:
         """Any thread may call `wake`, once the attempt has a slot."""
 
-    def lacks_slot(self, attempt: "Attempt") -> bool: ...
+    def lacks_slot(self, attempt: Attempt) -> bool: ...
 
 
 class RetryRule(NamedTuple):

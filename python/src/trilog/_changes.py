@@ -222,7 +222,7 @@ def _is_same(sent: Any, received: Any, is_strict: bool) -> bool:
         return sent is received or not isinstance(sent, Enum)
     try:
         return bool(sent == received or (sent != sent and received != received))
-    except (TypeError, ValueError, ArithmeticError):
+    except TypeError, ValueError, ArithmeticError:
         # An array of NumPy, for example, has no truth value.
         return True
 

@@ -2,9 +2,7 @@
 
 from collections.abc import Sequence
 from datetime import datetime
-from typing import Any, Literal, overload
-
-from typing_extensions import Self, TypeForm, Unpack
+from typing import Any, Literal, Self, TypeForm, Unpack, overload
 
 from ._async_transport import AsyncTransport
 from ._connection import ClientOptions, connection_of

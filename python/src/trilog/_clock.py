@@ -1,46 +1,37 @@
 """The clocks that a process shares with its supervisor and with the servers.
 
-They keep running while an application's tests freeze the time. freezegun replaces every variable
-of a module that refers to a clock, and time-machine changes the built-in functions themselves.
+They keep running while an application's tests freeze the time. Such tests replace the functions of
+the module `time`, so these clocks come from a second instance of it, which nothing else can import.
 """
 
 import contextlib
+import importlib.util
 import sys
 import time
 from collections.abc import Callable
+from datetime import date
+from types import BuiltinFunctionType
 from typing import Any
 
+assert time.__spec__ is not None
+_private_time = importlib.util.module_from_spec(time.__spec__)
 
-def _time_machine_original(name: str) -> Callable[[], float] | None:
-    """Returns None unless time-machine is replacing this clock. Version 3 spares `monotonic`."""
-    hatch: Any = getattr(sys.modules.get("time_machine"), "escape_hatch", None)
-    return getattr(hatch.time, name, None) if hatch and hatch.is_travelling() else None
-
-
-def _real(name: str) -> Callable[[], float]:
-    # The time may already be frozen when the library is imported.
-    freezegun = sys.modules.get("freezegun.api")
-    built_in: Callable[[], float] = getattr(freezegun, f"real_{name}", getattr(time, name))
-
-    def read() -> float:
-        if "time_machine" in sys.modules and (original := _time_machine_original(name)):
-            # Another thread may have ended the travel meanwhile.
-            with contextlib.suppress(ValueError):
-                return original()
-        return built_in()
-
-    return read
-
-
-monotonic = _real("monotonic")
-wall = _real("time")
+monotonic: Callable[[], float] = _private_time.monotonic
 RESOLUTION_SECONDS = time.get_clock_info("monotonic").resolution
 
 
+def wall() -> float:
+    # time-machine changes this clock in all instances, and offers the real one in its escape hatch.
+    if hatch := getattr(sys.modules.get("time_machine"), "escape_hatch", None):
+        # The hatch is closed unless a test is travelling.
+        with contextlib.suppress(ValueError):
+            return float(hatch.time.time())
+    return float(_private_time.time())
+
+
 def is_frozen() -> bool:
-    """Returns whether a test controls the monotonic clock that the standard library reads."""
-    is_replaced = getattr(time.monotonic, "__module__", None) == "freezegun.api"
-    return is_replaced or _time_machine_original("monotonic") is not None
+    """Returns whether a test has replaced the monotonic clock that the standard library reads."""
+    return not isinstance(time.monotonic, BuiltinFunctionType)
 
 
 def application_time() -> float:
@@ -49,9 +40,9 @@ def application_time() -> float:
 
 
 def real_type(kind: Any) -> Any:
-    """freezegun replaces `datetime` and `date` with subclasses, also where they declare a type."""
-    is_fake = isinstance(kind, type) and kind.__module__ == "freezegun.api"
-    return kind.__bases__[0] if is_fake else kind
+    """A test's stand-in for `date` or `datetime` is a subclass that also passes for its base."""
+    is_date = isinstance(kind, type) and issubclass(kind, date)
+    return kind.__bases__[0] if is_date and issubclass(kind.__bases__[0], kind) else kind
 
 
 def sleep(seconds: float) -> None:

@@ -7,9 +7,8 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import TypedDict
 from urllib.parse import urlsplit
-
-from typing_extensions import TypedDict
 
 from ._cluster import KnownCluster
 from ._errors import TrilogError, invalid

@@ -7,9 +7,19 @@ import copy
 import functools
 import types
 from collections.abc import Iterator
-from typing import Annotated, Any, Literal, Union, get_args, get_origin
+from typing import (
+    Annotated,
+    Any,
+    Literal,
+    NotRequired,
+    Required,
+    Union,
+    get_args,
+    get_origin,
+    get_type_hints,
+)
 
-from typing_extensions import NotRequired, Required, get_type_hints, is_typeddict
+from typing_extensions import is_typeddict
 
 from ._interruptions import is_interruption
 from ._json import adapter_of, has_pydantic, hints_of, is_record

@@ -43,7 +43,7 @@ def _begin(address: Any, pending: list[socket.socket]) -> str | None:
         pending.append(connection := socket.socket(*address[:3]))
         connection.settimeout(0)
         connection.connect(address[4])
-    except (BlockingIOError, InterruptedError):
+    except BlockingIOError, InterruptedError:
         return None
     except OSError as error:
         if is_interruption(error):

@@ -4,9 +4,7 @@ Applications cast to them. The methods keep their released type `dict[str, Any]`
 checker accepts no `TypedDict`.
 """
 
-from typing import Any, Literal
-
-from typing_extensions import NotRequired, TypedDict
+from typing import Any, Literal, NotRequired, TypedDict
 
 from ._options import Priority
 from ._records import Ending

@@ -1,7 +1,5 @@
 """The exceptions that the library raises, and those with which a handler ends its attempt."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Any
 

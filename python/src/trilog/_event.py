@@ -3,9 +3,7 @@
 import re
 import weakref
 from dataclasses import dataclass, field
-from typing import Any, Generic, Literal, TypeVar, overload
-
-from typing_extensions import TypeForm, Unpack
+from typing import Any, Generic, Literal, TypeForm, TypeVar, Unpack, overload
 
 from ._async_transport import AsyncTransport
 from ._deadline import within
@@ -28,7 +26,7 @@ Declared = TypeVar("Declared", bound=BaseQueue[Any, Any])
 _MAX_QUEUES = 1_000
 
 #: The events of all clients by their `id`, because a dataclass cannot be a member of a set.
-_all_events: "weakref.WeakValueDictionary[int, EventDefinition]" = weakref.WeakValueDictionary()
+_all_events: weakref.WeakValueDictionary[int, EventDefinition] = weakref.WeakValueDictionary()
 
 
 class SubscriptionOptions(Settings, total=False):
@@ -75,7 +73,7 @@ class Declarations:
         if len(self._queues) < _MAX_QUEUES:
             self._queues.add(name)
 
-    def add_event(self, event: "EventDefinition") -> None:
+    def add_event(self, event: EventDefinition) -> None:
         name = event.name
         _require_name("event", name)
         if name in self._queues:

@@ -8,9 +8,7 @@ import asyncio
 import weakref
 from collections import deque
 from collections.abc import Callable
-from typing import Generic, TypeVar
-
-from typing_extensions import Self
+from typing import Self
 
 from ._async_transport import AsyncTransport
 from ._cluster import ClusterRestoredError
@@ -18,7 +16,6 @@ from ._errors import TrilogError
 from ._requests import Operation, T, is_outage
 from ._transport import Transport
 
-Item = TypeVar("Item")
 Check = Callable[[], bool]
 
 #: The pause before a request is sent again after its own repetitions have failed.
@@ -45,11 +42,11 @@ class Closings:
         count = self._count
         return lambda: self._count != count
 
-    def of_running_loop(self) -> "Closings":
+    def of_running_loop(self) -> Closings:
         return self._of_loop.setdefault(asyncio.get_running_loop(), Closings())
 
 
-class Source(Generic[Item]):
+class Source[Item]:
     """The position of a feed, and the items that it has fetched but not delivered."""
 
     def __init__(self) -> None:
@@ -77,7 +74,7 @@ class Source(Generic[Item]):
         return False
 
 
-class _Stoppable(Generic[Item]):
+class _Stoppable[Item]:
     _source: Source[Item]
 
     def stop(self) -> None:
@@ -85,7 +82,7 @@ class _Stoppable(Generic[Item]):
         self._source.is_stopped = True
 
 
-class Feed(_Stoppable[Item]):
+class Feed[Item](_Stoppable[Item]):
     """An iterator that waits for new items until it is stopped, or its client is closed.
 
     One thread at a time may iterate. After an error or an interruption, it can continue.
@@ -110,7 +107,7 @@ class Feed(_Stoppable[Item]):
         self.stop()
 
 
-class AsyncFeed(_Stoppable[Item]):
+class AsyncFeed[Item](_Stoppable[Item]):
     """The asyncio form of `Feed`. A call that is cancelled loses no item."""
 
     def __init__(self, transport: AsyncTransport, closings: Closings, source: Source[Item]) -> None:

@@ -89,7 +89,7 @@ class _Pin:
 class _Wait:
     """One call that reads the status of a job, perhaps many times."""
 
-    def __init__(self, handle: "_Handle", timeout: Duration | None) -> None:
+    def __init__(self, handle: _Handle, timeout: Duration | None) -> None:
         self._handle = handle
         self._queue = handle._queue
         self._reference = handle._reference

@@ -57,5 +57,5 @@ def _due_time(job: Fields) -> float:
         return math.inf
     try:
         return max(added_at, float(job["headers"]["trilog-not-before"]) / 1000)
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return added_at

@@ -8,9 +8,7 @@ import subprocess
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from datetime import datetime
-from typing import Any, Generic, NoReturn, TypeVar, overload
-
-from typing_extensions import TypeForm, Unpack
+from typing import Any, Generic, NoReturn, TypeForm, TypeVar, Unpack, overload
 
 from . import _clock, _timers
 from ._async_transport import AsyncTransport

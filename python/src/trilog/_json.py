@@ -13,10 +13,21 @@ from collections import abc
 from datetime import date, datetime, time
 from decimal import Decimal
 from enum import Enum
-from typing import Annotated, Any, Literal, TypeVar, Union, get_args, get_origin
+from typing import (
+    Annotated,
+    Any,
+    Literal,
+    NotRequired,
+    Required,
+    TypeVar,
+    Union,
+    get_args,
+    get_origin,
+    get_type_hints,
+)
 from uuid import UUID
 
-from typing_extensions import NotRequired, Required, get_type_hints, is_typeddict
+from typing_extensions import is_typeddict
 
 from ._aliases import with_validation_names, written_names
 from ._clock import real_type
@@ -123,7 +134,7 @@ def dumps_with_pydantic(value: object) -> str | None:
         return None
     try:
         return dumps(_with_plain_keys(value, _plain_by_pydantic), "write the value")
-    except (TrilogError, TypeError, ValueError, RuntimeError):
+    except TrilogError, TypeError, ValueError, RuntimeError:
         return None
 
 
@@ -379,7 +390,7 @@ def _scalar(kind: Any, value: Any, path: str) -> Any:
             return kind(value)
         text = _typed(str, value, path)
         return kind(text) if kind in (UUID, Decimal) else kind.fromisoformat(text)
-    except (ValueError, ArithmeticError):
+    except ValueError, ArithmeticError:
         raise ValueError(f"{path} is not a valid {kind.__name__}") from None
 
 

@@ -112,7 +112,7 @@ class Permits:
 
 
 class AsyncPermits:
-    """A semaphore with a timeout. Before Python 3.12, `wait_for` can swallow a cancellation."""
+    """A semaphore with a timeout, which also expires while a test has frozen the time."""
 
     def __init__(self, count: float) -> None:
         self._free = count

@@ -3,12 +3,11 @@
 import contextlib
 from collections import deque
 from collections.abc import Callable, Sequence
-from typing import Generic, TypeVar
+from typing import TypeVar
 
 from . import _clock
 from ._http import Endpoint
 
-C = TypeVar("C")
 A = TypeVar("A")
 
 #: A connection is not used after this long without use, because a gateway may have forgotten it.
@@ -19,7 +18,7 @@ MAX_IDLE = 128
 NEXT_ADDRESS_SECONDS = 0.25
 
 
-class IdleConnections(Generic[C]):
+class IdleConnections[C]:
     """Threads share it without a lock, because whoever pops a connection owns it."""
 
     def __init__(self, is_open: Callable[[C], bool], close: Callable[[C], None]) -> None:

@@ -4,10 +4,8 @@ import base64
 import inspect
 from collections.abc import Callable
 from dataclasses import dataclass
-from datetime import datetime, timedelta, timezone
-from typing import Any, Literal
-
-from typing_extensions import TypedDict
+from datetime import UTC, datetime, timedelta
+from typing import Any, Literal, TypedDict
 
 from . import _redirection
 from ._async_transport import AsyncTransport
@@ -86,7 +84,7 @@ def _ask(
 def find_offset(topic: str, partition: int, at: str | datetime) -> Operation[int]:
     if isinstance(at, datetime):
         # Rounding up keeps out the messages from earlier in the same millisecond.
-        time = at.astimezone(timezone.utc) + timedelta(microseconds=999)
+        time = at.astimezone(UTC) + timedelta(microseconds=999)
         fields = {"time": time.isoformat(timespec="milliseconds")}
     elif at in ("earliest", "latest"):
         fields = {"at": at}

@@ -3,9 +3,7 @@
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Any, Generic, Literal, Protocol, TypeAlias
-
-from typing_extensions import TypeVar, Unpack
+from typing import Any, Generic, Literal, Protocol, TypeVar, Unpack
 
 from ._errors import TrilogError, invalid
 from ._options import AddOptions, Fields, Priority, SendAtEndOptions, SendOptions
@@ -32,7 +30,7 @@ class AnyEvent(Protocol[Sent_contra]):
 
 
 #: A queue, an event, or the name of a topic.
-Destination: TypeAlias = str | AnyQueue[Sent] | AnyEvent[Sent]
+type Destination[Sent] = str | AnyQueue[Sent] | AnyEvent[Sent]
 
 #: How a job has ended. It is `lost` if retention or a recovery removed it before it was done.
 Ending = Literal["done", "dead", "cancelled", "expired", "lost"]

@@ -2,10 +2,8 @@
 
 import builtins
 from collections.abc import Mapping
-from typing import Generic, Literal
+from typing import Generic, Literal, TypedDict, Unpack
 from zoneinfo import ZoneInfo
-
-from typing_extensions import TypedDict, Unpack
 
 from ._async_transport import AsyncTransport
 from ._deadline import within

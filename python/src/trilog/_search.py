@@ -4,10 +4,8 @@ import base64
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass
-from datetime import datetime, timedelta, timezone
-from typing import Any, Literal
-
-from typing_extensions import TypedDict
+from datetime import UTC, datetime, timedelta
+from typing import Any, Literal, TypedDict
 
 from . import _clock
 from ._errors import invalid
@@ -136,7 +134,7 @@ def filter_fields(where: Mapping[str, Any], declaration: type = SearchFilter) ->
     for name in fields.keys() & {"since", "until", "ended_since", "ended_until"}:
         time = fields[name]
         if isinstance(time, timedelta):
-            time = datetime.fromtimestamp(_clock.wall(), timezone.utc) - time
+            time = datetime.fromtimestamp(_clock.wall(), UTC) - time
         if not isinstance(time, datetime):
             raise invalid(f"use option {name}", "it is neither a datetime nor a timedelta")
         # A time without a zone is local to this program, and not to the server.
@@ -177,7 +175,7 @@ def found_job_of(job: Fields) -> FoundJob:
     value = job["message"].encode() if encoded is None else base64.b64decode(encoded)
     try:
         data = json.loads(job["message"]) if job["input"] == "kept" and encoded is None else None
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         data = None
     times: Fields = {name: job[name] and time_of(job[name]) for name in _TIMES}
     return FoundJob(

@@ -39,7 +39,7 @@ async def sleep(seconds: float) -> None:
         await asyncio.sleep(seconds)
 
 
-async def wait(future: "asyncio.Future[Any]", seconds: float) -> None:
+async def wait(future: asyncio.Future[Any], seconds: float) -> None:
     """Returns when the future is done or the time has passed, and never cancels the future."""
     expiry = future.get_loop().create_future()
     timer = after(future.get_loop(), seconds, expiry.set_result, None)

@@ -30,7 +30,7 @@ class TlsContexts:
             context = ssl.create_default_context(cafile=self._path, cadata=self._text)
             if self._path or self._text:
                 # The command accepts an intermediate CA, and a CA without the extensions that
-                # Python requires from 3.13 on.
+                # Python requires.
                 context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
                 context.verify_flags &= ~ssl.VERIFY_X509_STRICT
             self._contexts[process] = context

@@ -1,7 +1,7 @@
 """Decides what becomes of a job whose handler has raised an exception."""
 
 from collections.abc import Iterator
-from typing import Any, Literal, NamedTuple
+from typing import Literal, NamedTuple
 
 from ._attempt import Attempt
 from ._errors import PermanentError, Release, Retry, TrilogError
@@ -41,9 +41,8 @@ def is_final_failure(attempt: Attempt, error: BaseException) -> bool:
     return route == "reject" or (route == "retry" and attempt.is_last)
 
 
-def members_of(error: Any) -> Iterator[BaseException]:
-    # On Python 3.10, anyio and trio raise the class of the package `exceptiongroup`.
-    if any(base.__name__ == "BaseExceptionGroup" for base in type(error).__mro__):
+def members_of(error: BaseException) -> Iterator[BaseException]:
+    if isinstance(error, BaseExceptionGroup):
         for member in error.exceptions:
             yield from members_of(member)
     else:

@@ -1,66 +1,71 @@
-"""Waits for a blocking socket in slices, between which the caller may leave its server."""
+"""Waits for a blocking socket in slices, between which the caller may leave its server.
+
+An exchange has two stages. `Wait` gives each phase of the dial a fixed time. `Transfer` then waits
+for as long as bytes move. Both ask `_Checks` between their slices.
+"""
 
 import math
 import socket
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from . import _clock, _http
 from ._http import Limits
 from ._interruptions import is_interruption
 from ._movement import Movement
 
-T = TypeVar("T")
-
 _READ_BYTES = 65_536
 
 
-class Wait:
-    """The times of one exchange."""
+class _Checks:
+    """Asks the caller at intervals whether to leave the server."""
 
     def __init__(self, limits: Limits) -> None:
-        now = _clock.monotonic()
         self._limits = limits
-        self._end = self._due = now + limits.total
-        self._check_at = now + _http.STALL_SECONDS
-        self._overdue_at = math.inf
-        #: It exists once the dial has succeeded.
-        self._movement: Movement | None = None
-        self._sample_at = math.inf
+        self.restart()
 
-    def begin_dial(self, seconds: float) -> None:
-        """A dial gets its chance however long the name server has taken."""
-        self._check_at = _clock.monotonic() + _http.STALL_SECONDS
-        self.allow(seconds)
-
-    def end_dial(self, request_bytes: int) -> None:
+    def restart(self, overdue_seconds: float = math.inf) -> None:
+        """One check comes after `overdue_seconds`, in addition to the regular ones."""
         now = _clock.monotonic()
-        self._movement = Movement(self._limits, request_bytes, now)
-        self._sample_at = now + self._limits.check_seconds
-        if self._limits.overdue is not None:
-            self._check_at = _clock.monotonic() + _http.STALL_SECONDS
-            self._overdue_at = _clock.monotonic() + self._limits.overdue
+        self._regular_at, self._overdue_at = now + _http.STALL_SECONDS, now + overdue_seconds
+
+    def slice_until(self, due: float, *, is_connected: bool) -> float:
+        """Returns how long the next call may block, or raises `OSError`."""
+        now, should_leave = _clock.monotonic(), self._limits.should_leave
+        if now >= due:
+            raise TimeoutError("timed out")
+        if should_leave is None:
+            return due - now
+        if now >= self._overdue_at:
+            self._regular_at, self._overdue_at = now, math.inf
+        if now >= self._regular_at:
+            if should_leave(is_connected):
+                raise _http.SilentServerError
+            self._regular_at = now + self._limits.check_seconds
+        return min(due, self._regular_at, self._overdue_at) - now
+
+
+class Wait:
+    """The wait for a connection."""
+
+    def __init__(self, limits: Limits) -> None:
+        self._limits, self._checks = limits, _Checks(limits)
+        self._end = self._phase_end = _clock.monotonic() + limits.total
 
     def allow(self, seconds: float) -> None:
         """Begins a phase, such as a lookup or a handshake, that may take this long."""
-        self._due = min(self._end, _clock.monotonic() + seconds)
+        self._phase_end = min(self._end, _clock.monotonic() + seconds)
+
+    def begin_dial(self, seconds: float) -> None:
+        """A dial gets its chance however long the name server has taken."""
+        self._checks.restart()
+        self.allow(seconds)
 
     def next_seconds(self) -> float:
         """Returns how long the next call may block, or raises `OSError`."""
-        now, should_leave = _clock.monotonic(), self._limits.should_leave
-        if now >= self._due:
-            raise TimeoutError("timed out")
-        if should_leave is None:
-            return self._due - now
-        if now >= self._overdue_at:
-            self._check_at, self._overdue_at = now, math.inf
-        if now >= self._check_at:
-            if should_leave(self._movement is not None):
-                raise _http.SilentServerError
-            self._check_at = now + self._limits.check_seconds
-        return min(self._due, self._check_at, self._overdue_at) - now
+        return self._checks.slice_until(self._phase_end, is_connected=False)
 
-    def call(self, connection: socket.socket, method: Callable[..., T], *arguments: Any) -> T:
+    def call[T](self, connection: socket.socket, method: Callable[..., T], *arguments: Any) -> T:
         while True:
             connection.settimeout(self.next_seconds())
             try:
@@ -69,24 +74,44 @@ class Wait:
                 if not _is_end_of_slice(error):
                     raise
 
-    def send(self, connection: socket.socket, data: memoryview) -> int:
-        return self._move(connection, lambda: connection.send(data), True, None)
+    def begin_transfer(self, connection: socket.socket, request_bytes: int) -> Transfer:
+        if self._limits.overdue is not None:
+            self._checks.restart(self._limits.overdue)
+        movement = Movement(self._limits, request_bytes, _clock.monotonic())
+        return Transfer(connection, movement, self._checks, self._limits.check_seconds, self._end)
 
-    def receive(self, connection: socket.socket, idle_seconds: float | None) -> bytes:
-        return self._move(connection, lambda: connection.recv(_READ_BYTES), False, idle_seconds)
 
-    def _move(
-        self, connection: socket.socket, call: Callable[[], T], is_writing: bool, idle: float | None
-    ) -> T:
-        movement, interval = self._movement, self._limits.check_seconds
-        assert movement is not None
+class Transfer:
+    """The wait for a request and its response to cross a connection."""
+
+    def __init__(
+        self,
+        connection: socket.socket,
+        movement: Movement,
+        checks: _Checks,
+        sample_seconds: float,
+        end: float,
+    ) -> None:
+        self._connection, self._movement, self._checks = connection, movement, checks
+        self._sample_seconds, self._end = sample_seconds, end
+        self._sample_at = _clock.monotonic() + sample_seconds
+
+    def send(self, data: memoryview) -> int:
+        return self._move(lambda: self._connection.send(data), True, None)
+
+    def receive(self, idle_seconds: float | None) -> bytes:
+        return self._move(lambda: self._connection.recv(_READ_BYTES), False, idle_seconds)
+
+    def _move[T](self, call: Callable[[], T], is_writing: bool, idle_seconds: float | None) -> T:
+        connection, movement = self._connection, self._movement
         while True:
             if (now := _clock.monotonic()) >= self._sample_at:
                 movement.sample(connection, now)
-                self._sample_at = now + interval
-            self._due = min(self._end, movement.due(is_writing, idle))
+                self._sample_at = now + self._sample_seconds
+            due = min(self._end, movement.due(is_writing, idle_seconds))
+            seconds = min(self._checks.slice_until(due, is_connected=True), self._sample_seconds)
             # Setting a timeout is a system call, which also yields to another thread.
-            if (seconds := min(self.next_seconds(), interval)) != connection.gettimeout():
+            if seconds != connection.gettimeout():
                 connection.settimeout(seconds)
             try:
                 result = call()

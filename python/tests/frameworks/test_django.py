@@ -613,7 +613,6 @@ def test_a_schedule_warns_of_a_task_that_cannot_be_imported(tasks, name, caplog)
     assert re.findall(r"schedule '(\w+)' will fail", caplog.text) == ["typo", "void"] * 2
 
 
-@pytest.mark.skipif(sys.version_info < (3, 14), reason="annotations are evaluated at once")
 def test_an_annotation_may_name_a_class_that_is_not_imported(tasks):
     source = "@task\n@keyed_by('tenant')\ndef annotated(tenant: Tenant) -> Report: pass"
     exec(source, vars(tasks))

@@ -19,7 +19,7 @@ from .task_groups import failing_groups
 log = logging.getLogger("trilog")
 
 #: The newest CPython on which `unrecognised_situations` is known to be empty.
-_NEWEST_TESTED = (3, 14)
+_NEWEST_TESTED = (3, 15)
 
 
 def warn_about_unknown_python() -> None:
@@ -92,9 +92,6 @@ async def _sees_cancellation() -> bool:
 
 
 async def _sees_failed_group() -> bool:
-    # Python 3.10 has no task groups.
-    if (new_group := getattr(asyncio, "TaskGroup", None)) is None:
-        return True
     found: list[object] = []
 
     async def sibling() -> None:
@@ -104,7 +101,7 @@ async def _sees_failed_group() -> bool:
             found.extend(failing_groups())
 
     async def run_group() -> None:
-        async with new_group() as group:
+        async with asyncio.TaskGroup() as group:
             group.create_task(sibling())
             group.create_task(_fail())
 

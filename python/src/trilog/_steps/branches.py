@@ -4,7 +4,6 @@ Only the private state of asyncio shows that. `asyncio_check.py` warns where it 
 """
 
 import asyncio
-import functools
 import inspect
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -40,14 +39,14 @@ def is_in_race() -> bool:
     return any(True for _ in _races_of(_current_task()))
 
 
-def _current_task() -> "asyncio.Task[Any] | None":
+def _current_task() -> asyncio.Task[Any] | None:
     try:
         return asyncio.current_task()
     except RuntimeError:  # A blocking handler has no event loop.
         return None
 
 
-def _races_of(future: object) -> Iterator["asyncio.Future[Any]"]:
+def _races_of(future: object) -> Iterator[asyncio.Future[Any]]:
     """Yields what each `asyncio.wait` for the first result awaits, if this future takes part."""
     for callback, _ in getattr(future, "_callbacks", None) or ():
         name = getattr(callback, "__qualname__", "")
@@ -73,9 +72,5 @@ def _is_in_vain(callback: Callable[..., object]) -> bool:
         if isinstance(outer, asyncio.Future) and outer.done():
             return not outer.cancelled() and outer.exception() is not None
         return _is_abandoned(outer)
-    # Before Python 3.12, `wait_for` runs its argument in a task, and waits for a future of its own.
-    if isinstance(callback, functools.partial):
-        is_wait_for = getattr(callback.func, "__name__", "") == "_release_waiter"
-        return is_wait_for and _is_abandoned(callback.args[0])
     task = getattr(callback, "__self__", None)
     return isinstance(task, asyncio.Task) and _is_abandoned(task)

@@ -1,6 +1,5 @@
 """Keeps the failed steps of a workflow's run until it raises their errors or needs a retry."""
 
-import asyncio
 import threading
 from dataclasses import dataclass
 
@@ -65,7 +64,7 @@ def is_cancellation(failure: Fields) -> bool:
 def replayed_error_of(step: str, failure: Fields) -> Exception:
     """A timeout around a cancelled step has raised `TimeoutError`, so a replay raises it too."""
     if is_cancellation(failure):
-        return asyncio.TimeoutError(f"An earlier run has cancelled step {step!r}")
+        return TimeoutError(f"An earlier run has cancelled step {step!r}")
     return step_error_of(step, failure)
 
 

@@ -18,7 +18,7 @@ class _Period:
     began: int
     failed: int
 
-    def overlaps(self, other: "_Period") -> bool:
+    def overlaps(self, other: _Period) -> bool:
         return self is not other and self.began < other.failed and other.began < self.failed
 
 
@@ -26,7 +26,7 @@ class _Period:
 class _Rejection:
     error: BaseException
     period: _Period
-    task: "asyncio.Task[Any] | None"
+    task: asyncio.Task[Any] | None
     is_caught: bool = False
 
     @property
@@ -38,7 +38,7 @@ class _Rejection:
         return frames is not None and "set_exception" in frames.tb_frame.f_code.co_names
 
 
-def is_exception_retrieved(task: "asyncio.Task[Any]") -> bool:
+def is_exception_retrieved(task: asyncio.Task[Any]) -> bool:
     """Only this private attribute shows that something has asked a task for its exception."""
     return not getattr(task, "_log_traceback", True)
 
@@ -53,10 +53,9 @@ class Failures:
 
     def begin(self) -> int:
         """Returns the moment of a step. A branch that answers an error with one has caught it."""
+        handled = list(members_of(error)) if (error := sys.exception()) is not None else []
         for rejection in self._rejections:
-            rejection.is_caught |= any(
-                rejection.error is one for one in members_of(sys.exc_info()[1])
-            )
+            rejection.is_caught |= any(rejection.error is one for one in handled)
         return next(self._moments)
 
     def add(self, error: BaseException, began: int, *, is_permanent: bool) -> None:

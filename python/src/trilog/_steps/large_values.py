@@ -53,7 +53,7 @@ def _parsed(name: str, text: bytearray) -> object:
     """No server sees a large value whole, so only its reader can find that it is not JSON."""
     try:
         return json.loads(text.decode())
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         reason = "its worker has stored a text that is not JSON, or is nested too deeply"
         message = f"Cannot read the value of step {name!r}: {reason}"
         raise TrilogError("value_lost", message) from None

@@ -49,7 +49,7 @@ def warn_unless_json(queue: str, value: object) -> None:
     if isinstance(value, str | bytes) and value:
         try:
             json.loads(value)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             _warn_once(queue)
 
 
@@ -82,7 +82,7 @@ class MessageList:
 class Scope(MessageList):
     """The messages of one step, or of the attempt outside its steps."""
 
-    def __init__(self, owner: "Scopes", step_name: str | None) -> None:
+    def __init__(self, owner: Scopes, step_name: str | None) -> None:
         super().__init__()
         self.owner = owner
         self.step_name = step_name
@@ -230,7 +230,7 @@ class Scopes:
         log.warning("Job %s %s", self._job_address, predicate)
 
 
-def _reset(token: "Token[Scope | None]") -> None:
+def _reset(token: Token[Scope | None]) -> None:
     # The collector may close a coroutine in another context.
     with contextlib.suppress(ValueError):
         _context.reset(token)

@@ -9,7 +9,7 @@ from .._requests import T
 from .messages import Scope
 
 #: The event loop keeps only weak references to its tasks.
-_abandoned: set["asyncio.Task[Any]"] = set()
+_abandoned: set[asyncio.Task[Any]] = set()
 
 
 async def run_within(seconds: float, scope: Scope, work: Coroutine[Any, Any, T]) -> T:
@@ -32,7 +32,7 @@ async def run_within(seconds: float, scope: Scope, work: Coroutine[Any, Any, T])
     raise TimeoutError(f"Cannot finish step {scope.step_name!r}: {reason}")
 
 
-def _forget(task: "asyncio.Task[Any]") -> None:
+def _forget(task: asyncio.Task[Any]) -> None:
     _abandoned.discard(task)
     if not task.cancelled():
         task.exception()  # The try has failed already, and asyncio would log this late error.

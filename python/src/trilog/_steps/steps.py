@@ -4,7 +4,6 @@ The caller supplies the order of the calls, which differs between threads and ta
 """
 
 import asyncio
-import concurrent.futures
 import contextlib
 import functools
 import itertools
@@ -45,8 +44,6 @@ LOSER_PATIENCE = 5.0
 SUSPECTED_LOSER_PATIENCE = 30.0
 #: A run that has waited this long for a step says so, because the step may hang.
 SLOW_STEP_SECONDS = 60.0
-#: Before Python 3.11, these are three classes.
-_TIMEOUTS = (TimeoutError, asyncio.TimeoutError, concurrent.futures.TimeoutError)
 _STOPS = (asyncio.CancelledError, KeyboardInterrupt, SystemExit)
 
 
@@ -151,7 +148,7 @@ class Steps:
         if isinstance(error, asyncio.CancelledError) and end_reason is not None:
             # No step can be stored any more, and a task that stayed would look like a hung handler.
             return 0
-        has_timed_out = any(isinstance(one, _TIMEOUTS) for one in chain_of(error))
+        has_timed_out = any(isinstance(one, TimeoutError) for one in chain_of(error))
         if has_timed_out and not self._failures.is_from_step(error):
             return SUSPECTED_LOSER_PATIENCE
         return LOSER_PATIENCE if self._phase == "returned" else math.inf
@@ -498,7 +495,7 @@ class Steps:
         self.workflow.end_for_retry()
 
     @contextlib.contextmanager
-    def running(self, name: str) -> Iterator["RunningStep"]:
+    def running(self, name: str) -> Iterator[RunningStep]:
         """Encloses the function of a step and the storing of its value."""
         trace, began = self._attempt.trace, self._failures.begin()
         unstored, step = self._attempt.unstored_steps, None

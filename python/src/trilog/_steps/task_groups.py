@@ -5,7 +5,6 @@ that differs, no group is found, and `asyncio_check.py` warns.
 """
 
 import asyncio
-import functools
 import inspect
 from collections.abc import Iterator
 from typing import Any
@@ -30,8 +29,8 @@ def failing_groups() -> list[object]:
 
 
 def _is_group(value: object) -> bool:
-    # Python 3.10 has no task groups, and `isinstance` would evaluate a lazy object.
-    return issubclass(type(value), getattr(asyncio, "TaskGroup", ()))
+    # `isinstance` would evaluate a lazy object.
+    return issubclass(type(value), asyncio.TaskGroup)
 
 
 def _waiters_of(one: Any) -> Iterator[object]:
@@ -46,15 +45,12 @@ def _waiters_of(one: Any) -> Iterator[object]:
     for callback, _ in getattr(one, "_callbacks", None) or ():
         if getattr(callback, "__qualname__", "").startswith("gather.<locals>."):
             yield inspect.getclosurevars(callback).nonlocals.get("outer")
-        elif isinstance(callback, functools.partial):
-            # Before Python 3.12, `wait_for` waits for its task through a future of its own.
-            yield from (value for value in callback.args if isinstance(value, asyncio.Future))
         owner = getattr(callback, "__self__", None)
         if isinstance(owner, asyncio.Task) or _is_group(owner):
             yield owner
 
 
-def _variables_of(task: "asyncio.Task[Any]") -> Iterator[object]:
+def _variables_of(task: asyncio.Task[Any]) -> Iterator[object]:
     if task is asyncio.current_task():
         frame = inspect.currentframe()
         while frame := frame and frame.f_back:

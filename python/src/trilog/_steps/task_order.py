@@ -8,7 +8,6 @@ import contextlib
 import heapq
 import itertools
 import math
-import sys
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any
 
@@ -59,7 +58,7 @@ class TaskOrder:
         is_cancelled = is_permanent = False
         try:
             yield
-        except (asyncio.CancelledError, GeneratorExit):
+        except asyncio.CancelledError, GeneratorExit:
             is_cancelled = True
             raise
         except PermanentError:
@@ -81,8 +80,7 @@ class TaskOrder:
             task = asyncio.current_task()
             if task is None or task is self._handler_task:
                 raise
-            if sys.version_info >= (3, 11):
-                task.uncancel()
+            task.uncancel()
             task.cancel()
 
     async def write(self, send: Callable[[], Awaitable[T]]) -> T:
@@ -100,7 +98,7 @@ class TaskOrder:
         task.add_done_callback(self._after_write)
         return await asyncio.shield(task)
 
-    def _after_write(self, task: "asyncio.Task[Any]") -> None:
+    def _after_write(self, task: asyncio.Task[Any]) -> None:
         self._writes.discard(task)
         self._ended.set()
         if not task.cancelled():

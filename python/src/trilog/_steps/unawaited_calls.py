@@ -19,7 +19,7 @@ _MIN_CALLS_TO_PRUNE = 16
 
 @dataclass(slots=True)
 class _Call:
-    coroutine: "CoroutineType[Any, Any, Any]"
+    coroutine: CoroutineType[Any, Any, Any]
     name: object
 
     @property

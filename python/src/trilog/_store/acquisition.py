@@ -3,9 +3,7 @@
 import contextlib
 import math
 import threading
-from typing import NamedTuple
-
-from typing_extensions import TypedDict
+from typing import NamedTuple, TypedDict
 
 from .. import _clock
 from .._deadline import abandoned_if, within

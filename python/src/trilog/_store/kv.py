@@ -1,6 +1,6 @@
 """The two forms of `client.kv`."""
 
-from typing_extensions import Unpack
+from typing import Unpack
 
 from .._async_transport import AsyncTransport
 from .._deadline import within

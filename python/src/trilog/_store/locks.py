@@ -3,9 +3,7 @@
 import asyncio
 import threading
 from collections.abc import Generator
-from typing import Any
-
-from typing_extensions import Self
+from typing import Any, Self
 
 from .._async_transport import AsyncTransport
 from .._feeds import Closings

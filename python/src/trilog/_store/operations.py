@@ -2,10 +2,8 @@
 
 import base64
 import os
-from typing import Any
+from typing import Any, TypedDict
 from urllib.parse import quote
-
-from typing_extensions import TypedDict
 
 from .._errors import TrilogError, invalid
 from .._options import Duration, Fields

@@ -15,7 +15,7 @@ class HandlerProcess:
     def __init__(
         self,
         connection: socket.socket,
-        on_message: Callable[["HandlerProcess", FromHandlers], None],
+        on_message: Callable[[HandlerProcess, FromHandlers], None],
     ) -> None:
         self.link = Link(connection, lambda message: on_message(self, message))
         self.is_retired = False

@@ -12,7 +12,7 @@ from .protocol import READ_BYTES, Decoder, FromHandlers, FromSupervisor, encode
 
 log = logging.getLogger("trilog")
 
-_open_channels: "set[Channel]" = set()
+_open_channels: set[Channel] = set()
 
 
 class Channel:

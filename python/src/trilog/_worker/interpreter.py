@@ -26,7 +26,7 @@ _BUFFER_BYTES = 262_144
 
 
 class Interpreter(NamedTuple):
-    process: "subprocess.Popen[bytes]"
+    process: subprocess.Popen[bytes]
     connection: socket.socket
 
 
@@ -77,7 +77,7 @@ if sys.platform == "win32":
 
     def _start(
         words: list[str], connection: socket.socket, passed: list[int], options: dict[str, Any]
-    ) -> "subprocess.Popen[bytes]":
+    ) -> subprocess.Popen[bytes]:
         pipes: dict[str, Any] = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
         process = subprocess.Popen(words, **{**options, **pipes})
         assert process.stdin is not None
@@ -101,7 +101,7 @@ else:
 
     def _start(
         words: list[str], connection: socket.socket, passed: list[int], options: dict[str, Any]
-    ) -> "subprocess.Popen[bytes]":
+    ) -> subprocess.Popen[bytes]:
         return subprocess.Popen(words, pass_fds=passed, **options)
 
     def _receive(descriptors: list[int]) -> int:

@@ -12,7 +12,7 @@ from .._logs import running_attempt
 from .host import Host
 
 #: The task of each worker that is in `run_async`.
-tasks: dict[Host, "asyncio.Task[Any]"] = {}
+tasks: dict[Host, asyncio.Task[Any]] = {}
 
 
 def awaits_itself(host: Host) -> bool:
@@ -38,6 +38,6 @@ def _awaited_by(host: Host) -> set[Host]:
     return set().union(*awaited) if all(awaited) else set()
 
 
-def _waiters_of(task: "asyncio.Task[Any]") -> list[Attempt | None]:
+def _waiters_of(task: asyncio.Task[Any]) -> list[Attempt | None]:
     callbacks = getattr(task, "_callbacks", None) or ()
     return [context.get(running_attempt) for _, context in callbacks]

@@ -6,7 +6,6 @@ continues, the handler that awaits the task receives it, and only its job fails.
 
 import asyncio
 import inspect
-import sys
 import traceback
 from collections.abc import Coroutine
 from typing import Any
@@ -21,18 +20,10 @@ def run_in_own_loop(main: Coroutine[Any, Any, None], exits: Exits = (SystemExit,
     if asyncio._get_running_loop() is not None:
         # This raises, unless a notebook has made its loop reentrant.
         asyncio.run(main)
-    elif sys.version_info >= (3, 11):
+    else:
         with asyncio.Runner() as runner:
             outlast_exits(runner.get_loop(), exits)
             runner.run(main)
-    else:
-        asyncio.set_event_loop(loop := asyncio.new_event_loop())
-        outlast_exits(loop, exits)
-        try:
-            loop.run_until_complete(main)
-        finally:
-            asyncio.set_event_loop(None)
-            close_loop(loop)
 
 
 def outlast_exits(loop: asyncio.AbstractEventLoop, exits: Exits = (SystemExit,)) -> None:

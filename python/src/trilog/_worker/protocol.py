@@ -10,7 +10,7 @@ import os
 import pickle
 import struct
 from dataclasses import dataclass
-from typing import Generic, Literal, TypeVar
+from typing import Literal
 
 from .._attempt import Terms
 from .._attempt_log import Line
@@ -41,7 +41,7 @@ class Plan:
     has_hooks: bool
 
     @classmethod
-    def of(cls, queue: Definition, concurrency: int) -> "Plan":
+    def of(cls, queue: Definition, concurrency: int) -> Plan:
         """The supervisor must not import the application, not even for an enum's member."""
         connection = dataclasses.replace(
             redirected(queue.connection), timeout=_SETUP_TIMEOUT, is_patient=True
@@ -106,8 +106,6 @@ FromSupervisor = (
     | tuple[Literal["ready", "retire", "drain", "ping"]]
 )
 
-Received = TypeVar("Received", FromHandlers, FromSupervisor)
-
 
 def may_fail(route: str | None, fields: Fields) -> bool:
     """Whether an outcome is a failure, or becomes one if the cluster refuses its messages."""
@@ -123,7 +121,7 @@ def encode(message: FromHandlers | FromSupervisor) -> bytes:
     return _LENGTH.pack(len(data)) + data
 
 
-class Decoder(Generic[Received]):
+class Decoder[Received: (FromHandlers, FromSupervisor)]:
     def __init__(self) -> None:
         self._buffer = bytearray()
 

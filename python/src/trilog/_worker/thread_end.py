@@ -3,11 +3,9 @@
 import logging
 import threading
 from collections.abc import Callable
-from typing import TypeVar
 
 log = logging.getLogger("trilog")
 
-T = TypeVar("T")
 
 _functions: list[Callable[[], object]] = []
 
@@ -21,7 +19,7 @@ def start_application_thread(name: str, body: Callable[[], object]) -> None:
     threading.Thread(target=run_and_clean_up, args=(body,), name=name, daemon=True).start()
 
 
-def run_and_clean_up(body: Callable[[], T]) -> T:
+def run_and_clean_up[T](body: Callable[[], T]) -> T:
     """Is the whole life of a thread that calls the application."""
     try:
         return body()

@@ -4,20 +4,18 @@ import contextvars
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
-from typing import Any, TypeVar
+from typing import Any
 
 from .._logs import running_attempt
 from .dispatcher import Dispatcher
 
-T = TypeVar("T")
 
-
-def in_thread(name: str, function: Callable[[], T]) -> "Future[T]":
+def in_thread[T](name: str, function: Callable[[], T]) -> Future[T]:
     """The thread is a daemon, and takes no place in asyncio's executor, which has only a few."""
     future: Future[T] = Future()
     future.set_running_or_notify_cancel()
 
-    def run(outcome: "Future[T]") -> None:
+    def run(outcome: Future[T]) -> None:
         try:
             outcome.set_result(function())
         except BaseException as error:
@@ -33,7 +31,7 @@ def in_thread(name: str, function: Callable[[], T]) -> "Future[T]":
 class HandlerExecutor(ThreadPoolExecutor):
     """The default executor of an event loop that the worker has created itself."""
 
-    def submit(self, fn: Callable[..., T], /, *args: Any, **kwargs: Any) -> "Future[T]":
+    def submit[T](self, fn: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
         call = super().submit(fn, *args, **kwargs)
         # The cancellation of a handler does not end a call that it has awaited.
         attempt = running_attempt.get()

@@ -26,7 +26,7 @@ class Program:
     arguments: list[str]
 
     @classmethod
-    def current(cls) -> "Program | None":
+    def current(cls) -> Program | None:
         """Returns None if it cannot run again, as with `python -c`."""
         main = sys.modules["__main__"]
         spec, file = getattr(main, "__spec__", None), getattr(main, "__file__", None)
@@ -63,7 +63,7 @@ class Setup:
     program: Program | None
 
     @classmethod
-    def of(cls, fields: dict[str, Any]) -> "Setup":
+    def of(cls, fields: dict[str, Any]) -> Setup:
         own = {name: fields[name] for name in cls.__dataclass_fields__ if name != "program"}
         program = fields.get("program")
         return cls(**own, program=Program(**program) if program else None)

@@ -18,7 +18,7 @@ class _WatchedMethod(functools.partial[Any]):
     def __get__(self, job: object, owner: type | None = None) -> Any:
         return self if job is None else MethodType(self, job)
 
-    def __call__(self, job: "WatchedJob[Any]", /, *arguments: Any, **options: Any) -> Any:
+    def __call__(self, job: WatchedJob[Any], /, *arguments: Any, **options: Any) -> Any:
         coroutine = getattr(super(WatchedJob, job), self.func.__name__)(*arguments, **options)
         name = arguments[0] if arguments else options.get("name")
         job._unawaited.add(coroutine, name)

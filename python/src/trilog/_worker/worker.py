@@ -113,7 +113,7 @@ class Worker:
         finally:
             joins.tasks.pop(self._host, None)
 
-    async def _await_end(self, running: "asyncio.Future[None]") -> None:
+    async def _await_end(self, running: asyncio.Future[None]) -> None:
         """Returns early if the last jobs wait for that. The loop's guard then awaits the rest."""
         loop, stopping = running.get_loop(), asyncio.Event()
         self._on_stop = lambda: loop.call_soon_threadsafe(stopping.set)
@@ -126,7 +126,7 @@ class Worker:
             await _timers.wait(running, _JOIN_CHECK_SECONDS)
         running.result()
 
-    async def _keep_loop_during_stop(self, running: "asyncio.Future[None]") -> None:
+    async def _keep_loop_during_stop(self, running: asyncio.Future[None]) -> None:
         """`asyncio.run` ends by cancelling all tasks, and waits for them but not for threads."""
         while not running.done():
             try:

@@ -6,7 +6,7 @@ import re
 import secrets
 import uuid
 from dataclasses import dataclass, field
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 from django.conf import settings
@@ -38,7 +38,7 @@ class Call:
     run_after: datetime | None = None
 
     @classmethod
-    def of(cls, value: object) -> "Call | None":
+    def of(cls, value: object) -> Call | None:
         """Reads the input or the result of a job, and returns None if that is no call."""
         if not isinstance(value, dict):
             return None
@@ -56,7 +56,7 @@ class Call:
         )
 
     @classmethod
-    def parse(cls, text: str | None) -> "Call | None":
+    def parse(cls, text: str | None) -> Call | None:
         try:
             return cls.of(json.loads(text or ""))
         except ValueError:
@@ -109,11 +109,11 @@ class ResultId:
     digits: str
 
     @classmethod
-    def new(cls, queue: str, path: str) -> "ResultId":
+    def new(cls, queue: str, path: str) -> ResultId:
         return cls(queue, _hash_of(path) + secrets.token_hex(12))
 
     @classmethod
-    def parse(cls, text: object) -> "ResultId | None":
+    def parse(cls, text: object) -> ResultId | None:
         match = re.fullmatch(f"({QUEUE_NAME}):([0-9a-f]{{32}})", str(text))
         return None if match is None else cls(match[1], match[2])
 
@@ -152,7 +152,7 @@ def in_django_time(time: datetime | None) -> datetime | None:
 
 
 def format_time(time: datetime) -> str:
-    return time.astimezone(timezone.utc).isoformat()
+    return time.astimezone(UTC).isoformat()
 
 
 def parse_time(text: object) -> datetime | None:
@@ -160,8 +160,8 @@ def parse_time(text: object) -> datetime | None:
     if not isinstance(text, str):
         return None
     try:
-        return in_django_time(time_of(text).astimezone(timezone.utc))
-    except (ValueError, OverflowError):
+        return in_django_time(time_of(text).astimezone(UTC))
+    except ValueError, OverflowError:
         return None
 
 

@@ -26,7 +26,7 @@ class Failure:
     started_at: datetime | None
 
     @classmethod
-    def of(cls, attempt: FailedAttempt) -> "Failure":
+    def of(cls, attempt: FailedAttempt) -> Failure:
         stack, started_at = attempt.stack or "", None
         if stack.startswith(_HEADING):
             time, _, stack = stack.removeprefix(_HEADING).partition("\n")

@@ -21,7 +21,7 @@ def task_queue(name: str = "default", *, backend: str = "default") -> Queue[Any,
     raise invalid(f"find queue {name}", reason)
 
 
-def trilog_backends() -> "list[TrilogBackend]":
+def trilog_backends() -> list[TrilogBackend]:
     """A project that has only native queues need not have the Tasks API."""
     if not getattr(settings, "TASKS", None):
         return []

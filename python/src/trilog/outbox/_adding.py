@@ -4,9 +4,7 @@ import asyncio
 import contextlib
 import typing
 import uuid
-from typing import Any
-
-from typing_extensions import Unpack
+from typing import Any, Unpack
 
 from .._definition import Definition
 from .._errors import invalid

@@ -97,7 +97,7 @@ def _times_left(message: Fields, age_seconds: float) -> Fields:
 def _parsed(column: str, text: str | None) -> Any:
     try:
         return None if text is None else json.loads(text, parse_constant=_refuse)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise invalid(f"use column {column}", "it is not JSON") from None
 
 

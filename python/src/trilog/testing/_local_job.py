@@ -8,7 +8,7 @@ import json
 import uuid
 from collections.abc import Generator, Iterator, Mapping
 from dataclasses import dataclass
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 from .. import _clock
@@ -55,7 +55,7 @@ class Surroundings:
 class Delivery(LocalRun):
     """One run of the handler, which the caller of `LocalJob.deliveries` performs."""
 
-    def __init__(self, owner: "LocalJob", job: Fields, terms: Terms) -> None:
+    def __init__(self, owner: LocalJob, job: Fields, terms: Terms) -> None:
         super().__init__(owner, owner.queue, owner.handler, job, terms)
         self._owner = owner
         self.give_steps(owner.given_steps)
@@ -116,7 +116,7 @@ class LocalJob:
         self._job: Fields = {
             **{"id": None, "key": None, "idempotency_key": uuid.uuid4().hex, **job},
             **{"job": address, "address": address, "message": job["text"]},
-            "time": datetime.fromtimestamp(_clock.application_time(), timezone.utc).isoformat(),
+            "time": datetime.fromtimestamp(_clock.application_time(), UTC).isoformat(),
         }
 
     def deliveries(self) -> Iterator[LocalRun]:

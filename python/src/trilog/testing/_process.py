@@ -84,7 +84,7 @@ def _reason_in(line: str) -> str:
     """With `--json`, a server prints the error that ends it as JSON."""
     try:
         return str(json.loads(line)["message"])
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return line
 
 

@@ -2,9 +2,7 @@
 
 import asyncio
 import contextlib
-from typing import Any
-
-from typing_extensions import Unpack
+from typing import Any, Unpack
 
 from .._errors import PermanentError, StepError, invalid
 from .._json import MAX_LARGE_VALUE_BYTES, MAX_STEP_VALUE_BYTES, as_json

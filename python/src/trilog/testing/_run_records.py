@@ -2,9 +2,7 @@
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Generic, Literal
-
-from typing_extensions import TypedDict
+from typing import Any, Generic, Literal, TypedDict
 
 from .._errors import StepError
 from .._records import Output, Signal
@@ -96,7 +94,7 @@ class JobRun(Generic[Output]):
     #: The values that the handler has passed to `Job.progress`, oldest first.
     progress: list[Any] = field(default_factory=list)
     #: The runs of the job's children.
-    children: list["JobRun[Any]"] = field(default_factory=list)
+    children: list[JobRun[Any]] = field(default_factory=list)
     #: The lines of `job.log` and of a `JobLogHandler` that a history would have stored.
     logs: list[str] = field(default_factory=list)
     #: The stored failures by the names of their steps. A workflow stores those that it has caught.

@@ -4,9 +4,7 @@ import contextlib
 import os
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any
-
-from typing_extensions import Self
+from typing import Any, Self
 
 from .. import _clock, _redirection
 from .._client import Client

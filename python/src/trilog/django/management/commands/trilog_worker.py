@@ -17,7 +17,7 @@ from ..._worker import add_queue_arguments
 class Command(BaseCommand):
     help = "Runs tasks and the handlers of native queues until SIGTERM or Ctrl-C."
     #: A program that uses `call_command` may do anything before that, so it is not run again.
-    _program: "Program | None" = None
+    _program: Program | None = None
 
     def add_arguments(self, parser: argparse.ArgumentParser) -> None:
         add_queue_arguments(parser)
