@@ -1,43 +1,47 @@
 /**
- * This module reads lines typed at a terminal. It connects a terminal in raw mode to the line
- * editor.
+ * `node:readline` edits the lines that are typed at a terminal. Bracketed paste stays off, because
+ * Deno's version of it inserts a `~` at both ends of the pasted text.
  */
 
+import * as readline from "node:readline";
+import * as streams from "node:stream";
 import { unlessAborted } from "../base/async/abort.ts";
 import { TrilogError } from "../base/errors.ts";
-import { type EditorAction, type EditorOptions, LineEditor } from "./editor.ts";
-import { type Key, KeyDecoder } from "./keys.ts";
 import type { Terminal } from "./terminal.ts";
 
-const BRACKETED_PASTE_ON = "\x1b[?2004h";
-const BRACKETED_PASTE_OFF = "\x1b[?2004l";
+/** Splits input after each key that can end a line: Enter, Ctrl-C and Ctrl-D. */
+// deno-lint-ignore no-control-regex
+const LINE_ENDS = /(?<=\r(?!\n)|[\n\x03\x04])/;
+
+export interface LineReaderOptions {
+  /** Returns the completions for the last word of the text to the left of the cursor. */
+  readonly complete: (before: string) => readonly string[];
+  /** The lines that the Up and Down keys recall, oldest first. */
+  readonly history: readonly string[];
+  /** Aborting it has the same effect as the end of input. */
+  readonly signal: AbortSignal;
+}
+
+type Ending = { readonly line: string } | "interrupted" | "end_of_input";
 
 /**
- * Reads edited lines. The terminal is in raw mode only while a line is being typed, so a command
- * that runs between two lines can be stopped with Ctrl-C and can print normally.
+ * The terminal is in raw mode only while a line is being typed, so a command that runs between two
+ * lines can be stopped with Ctrl-C and can print normally. Each line has an editor of its own, and
+ * the later lines of a pasted script wait for theirs, so that each appears beside its result.
  */
 export class LineReader {
-  private readonly editor: LineEditor;
-  private readonly decoder = new KeyDecoder();
-  private readonly reader: ReadableStreamDefaultReader<Uint8Array>;
-  private readonly pendingKeys: Key[] = [];
-  private typing = false;
-  private prompt = "";
-  /**
-   * The read in flight. A read cannot be cancelled, so if the signal aborts first, the next call
-   * reuses this read.
-   */
-  private pendingRead: Promise<ReadableStreamReadResult<Uint8Array>> | null = null;
-  private readonly signal: AbortSignal;
+  private readonly reader: ReadableStreamDefaultReader<string>;
+  /** A read cannot be cancelled, so if the signal aborts first, the next call reuses it. */
+  private pendingRead: Promise<ReadableStreamReadResult<string>> | null = null;
+  private readonly pendingKeys: string[] = [];
+  /** The earlier lines, newest first. The editors add to this array. */
+  private readonly history: string[];
+  private editor: readline.Interface | null = null;
 
-  /** Aborting `signal` has the same effect as the end of input. */
-  constructor(
-    private readonly terminal: Terminal,
-    options: EditorOptions & { readonly signal?: AbortSignal } = {},
-  ) {
-    this.editor = new LineEditor(options);
-    this.reader = terminal.stdin.getReader();
-    this.signal = options.signal ?? new AbortController().signal;
+  constructor(private readonly terminal: Terminal, private readonly options: LineReaderOptions) {
+    const bytes = terminal.stdin as ReadableStream<Uint8Array<ArrayBuffer>>;
+    this.reader = bytes.pipeThrough(new TextDecoderStream()).getReader();
+    this.history = options.history.toReversed();
   }
 
   /**
@@ -46,62 +50,83 @@ export class LineReader {
    */
   async next(prompt: string): Promise<string | null> {
     await this.terminal.flush();
-    this.prompt = prompt;
     this.terminal.setRaw(true);
-    this.typing = true;
-    this.terminal.writeError(BRACKETED_PASTE_ON);
-    this.draw();
     try {
-      while (true) {
-        const key = await this.readKey();
-        if (key === null) return null;
-        const action = this.editor.handle(key);
-        if (action.kind === "submit") return action.line;
-        if (action.kind === "end_of_input") return null;
-        this.show(action);
+      for (;;) {
+        const input = new streams.PassThrough();
+        const editor = this.editor = this.newEditor(input, prompt);
+        const ending = await this.edit(editor, input);
+        if (typeof ending === "object") return ending.line;
+        this.terminal.writeError(ending === "interrupted" && editor.line ? "^C\r\n" : "\r\n");
+        if (ending === "end_of_input") return null;
+        if (!editor.line) throw new TrilogError("cancelled", "Cannot read a line: interrupted");
       }
     } finally {
-      this.typing = false;
-      this.terminal.writeError(`${BRACKETED_PASTE_OFF}\r\n`);
+      this.editor = null;
       this.terminal.setRaw(false);
     }
   }
 
   /** Writes text on a row of its own above the line being typed. */
   printAbove(text: string): void {
-    if (!this.typing) return this.terminal.writeError(`${text}\n`);
-    this.terminal.writeError(`\r\x1b[K${text.replaceAll("\n", "\r\n")}\r\n`);
-    this.draw();
+    if (this.editor === null) return this.terminal.writeError(`${text}\n`);
+    // The editor begins its redraw by moving up to the first row of a wrapped line.
+    const { rows } = this.editor.getCursorPos();
+    const erase = `${"\x1b[A".repeat(rows)}\r\x1b[J`;
+    this.terminal.writeError(erase + text.replaceAll("\n", "\r\n") + "\r\n".repeat(rows + 1));
+    this.editor.prompt(true);
   }
 
-  private async readKey(): Promise<Key | null> {
-    while (this.pendingKeys.length === 0) {
+  private newEditor(input: streams.PassThrough, prompt: string): readline.Interface {
+    const output = new streams.Writable({
+      decodeStrings: false,
+      write: (text: string, _, done) => (this.terminal.writeError(text), done()),
+    });
+    return readline.createInterface({
+      input,
+      output: Object.defineProperty(output, "columns", { get: () => this.terminal.columns() }),
+      terminal: true,
+      prompt,
+      history: this.history,
+      historySize: Number.MAX_SAFE_INTEGER,
+      completer: (before: string) => this.completions(before),
+    });
+  }
+
+  private async edit(editor: readline.Interface, input: streams.PassThrough): Promise<Ending> {
+    let ending: Ending | null = null;
+    editor.on("line", (line) => ending = { line });
+    editor.on("SIGINT", () => ending = "interrupted");
+    editor.on("close", () => ending ??= "end_of_input");
+    // Without a listener, Ctrl-Z would stop the server behind the prompt, in raw mode.
+    editor.on("SIGTSTP", () => {});
+    editor.prompt();
+    try {
+      while (ending === null) {
+        const keys = await this.readKeys();
+        if (keys === null) return "end_of_input";
+        input.emit("data", keys);
+      }
+      return ending;
+    } finally {
+      editor.close();
+    }
+  }
+
+  private async readKeys(): Promise<string | null> {
+    if (this.pendingKeys.length === 0) {
       this.pendingRead ??= this.reader.read();
-      const result = await unlessAborted(this.pendingRead, this.signal);
+      const result = await unlessAborted(this.pendingRead, this.options.signal);
       if (result === null || result.done) return null;
       this.pendingRead = null;
-      this.pendingKeys.push(...this.decoder.decode(result.value));
+      this.pendingKeys.push(...result.value.split(LINE_ENDS));
     }
     return this.pendingKeys.shift()!;
   }
 
-  private show(action: EditorAction): void {
-    switch (action.kind) {
-      case "interrupt":
-        if (action.empty) throw new TrilogError("cancelled", "Cannot read a line: interrupted");
-        this.terminal.writeError("^C\x1b[K\r\n");
-        return this.draw();
-      case "clear_screen":
-        this.terminal.writeError("\x1b[H\x1b[2J");
-        return this.draw();
-      case "candidates":
-        return this.printAbove(action.words.join("  "));
-      case "redraw":
-        return this.draw();
-    }
-  }
-
-  private draw(): void {
-    this.terminal.writeError(this.editor.render(this.prompt, this.terminal.columns()));
+  private completions(before: string): readline.CompleterResult {
+    const word = before.slice(before.lastIndexOf(" ") + 1);
+    const words = this.options.complete(before).filter((one) => one.startsWith(word.toLowerCase()));
+    return [words.length === 1 ? [`${words[0]} `] : words.sort(), word];
   }
 }

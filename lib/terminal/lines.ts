@@ -7,14 +7,13 @@
  * decoded text.
  */
 
-import { concatBytes, textOf } from "../base/encoding/bytes.ts";
+import { concatBytes } from "../base/encoding/bytes.ts";
 import { TrilogError } from "../base/errors.ts";
 import { limits } from "../base/limits.ts";
-import { joinedTextChunks, withNewlines } from "../base/text/text_encoding.ts";
+import { lineText, textChunks, withNewlines } from "../base/text/text_encoding.ts";
 import { formatSize } from "../base/text/units.ts";
 
 const NEWLINE = 10;
-const CARRIAGE_RETURN = 13;
 
 /** A batch of consecutive lines. */
 interface LineBatch {
@@ -105,39 +104,28 @@ export interface TextLineOptions {
 /**
  * Yields lines of text without CR, LF or a byte order mark. For a line that is too long
  * (`message_too_large`) or not UTF-8 (`malformed`), it yields an error and continues with the next
- * line. UTF-16 needs a byte order mark; without one, it throws `malformed`.
+ * line. UTF-16 needs a byte order mark.
  */
 export async function* readTextLines(
   input: AsyncIterable<Uint8Array>,
   { maxBytes = limits.messageBytes, binaryHint = "" }: TextLineOptions = {},
 ): AsyncGenerator<string | TrilogError, void, void> {
   let lineNumber = 0;
-  for await (const { lines, tooLong } of splitLines(joinedTextChunks(input), () => maxBytes)) {
+  for await (const { lines, tooLong } of splitLines(textChunks(input), () => maxBytes)) {
     for (const line of lines) {
       lineNumber += 1;
       const text = lineText(line);
       if (text === null) {
-        const reason = `it is not UTF-8. Save the input as UTF-8${binaryHint}`;
+        const reason = `it is not UTF-8 text. Save the input as UTF-8${binaryHint}`;
         yield new TrilogError("malformed", `Cannot read line ${lineNumber}: ${reason}`);
-      } else if (lineNumber > 1 || hasNewline(line)) yield text;
+      } else if (lineNumber > 1 || hasNewline(line)) yield text.replace(/\r?\n$|\r$/, "");
       // The input has no LF, so it may use CR line endings and is split at each CR. If it were read
       // as one line, a comment at its start would hide everything else.
-      else yield* withNewlines(textOf(line)).replace(/\n$/, "").split("\n");
+      else yield* withNewlines(text).replace(/\n$/, "").split("\n");
     }
     if (!tooLong) continue;
     lineNumber += 1;
     yield lineTooLong(lineNumber, maxBytes);
-  }
-}
-
-/** Decodes a line. Returns null if it is not UTF-8. */
-function lineText(line: Uint8Array): string | null {
-  const content = lineContent(line);
-  const end = content.length - (content[content.length - 1] === CARRIAGE_RETURN ? 1 : 0);
-  try {
-    return textOf(content.subarray(0, end));
-  } catch {
-    return null;
   }
 }
 

@@ -105,17 +105,18 @@ export function parseCommand(
   environment: (name: string) => string | undefined,
 ): Parsed {
   const declared: Record<string, Flag> = { ...command.flags, ...COMMON_FLAGS };
-  const byName = new Map(Object.keys(declared).map((name) => [flagName(name), name]));
-  const split = splitWords(checkFlags(command, words, declared, byName), byName);
+  const names = Object.keys(declared);
+  const split = splitWords(command, words, declared);
+  const given = parseArgs(split.flags, { string: names, collect: names });
   const rawFlags: Record<string, string> = {};
   const repeated: Record<string, readonly string[]> = {};
-  for (const [typedName, name] of byName) {
-    const texts = split.values.get(typedName) ?? [];
+  for (const name of names) {
+    const texts = given[name] as string[];
     if (declared[name].type === "texts") {
       repeated[name] = texts;
       continue;
     }
-    if (texts.length > 1) throw usageError(`Cannot use --${typedName}: it is given twice`);
+    if (texts.length > 1) throw usageError(`Cannot use --${flagName(name)}: it is given twice`);
     if (texts.length === 1) rawFlags[name] = texts[0];
   }
   return {
@@ -128,41 +129,24 @@ export function parseCommand(
 }
 
 interface SplitWords {
-  /** The raw values of each flag, keyed by its command-line name. */
-  readonly values: ReadonlyMap<string, readonly string[]>;
+  /** Each flag is one word, `--name=value`, under its declared name. */
+  readonly flags: string[];
   readonly args: readonly string[];
   /** The words of a command that declares `words`. */
   readonly trailingArgs: readonly string[];
 }
 
-/** A command line whose flags are written as `--name=value` under their declared names. */
-interface CheckedWords extends Omit<SplitWords, "values"> {
-  readonly flags: string[];
-}
-
-/** Collects the values of each flag in the result of {@link checkFlags}. */
-function splitWords(
-  { flags, ...others }: CheckedWords,
-  byName: ReadonlyMap<string, string>,
-): SplitWords {
-  const names = [...byName.values()];
-  const parsed = parseArgs(flags, { string: names, collect: names });
-  const values = [...byName].map(([typedName, name]) => [typedName, parsed[name]]);
-  return { values: new Map(values as [string, string[]][]), ...others };
-}
-
 /**
  * Separates the flags from the other words, and refuses flags that are not declared or lack a value.
- * `parseArgs` alone would accept any name, including `__proto__`, would not take a value that begins
- * with a dash, and would remove the prefix `no-`. With `needsNoDashes`, the first argument and all
- * later words except declared flags are the command's `words`.
+ * `parseArgs` cannot find these borders itself (see "Libraries" in DESIGN.md). With `needsNoDashes`,
+ * the first argument and all later words except declared flags are the command's `words`.
  */
-function checkFlags(
+function splitWords(
   command: Command,
   words: readonly string[],
   declared: Readonly<Record<string, Flag>>,
-  byName: ReadonlyMap<string, string>,
-): CheckedWords {
+): SplitWords {
+  const byName = new Map(Object.keys(declared).map((name) => [flagName(name), name]));
   const [flags, args, trailingArgs]: string[][] = [[], [], []];
   const required = Object.values(command.positionals ?? {})
     .filter(({ optional, rest }) => !optional && !rest).length;

@@ -11,14 +11,14 @@ const EMOJI = /\p{Emoji_Presentation}|\ufe0f/u;
 const ASCII_ONLY = /^[\u0020-\u007e]*$/;
 
 /** Splits text into graphemes. A letter and its combining marks form one grapheme. */
-export function graphemes(text: string): string[] {
+function graphemes(text: string): string[] {
   if (ASCII_ONLY.test(text)) return [...text];
   segmenter ??= new Intl.Segmenter(undefined, { granularity: "grapheme" });
   return Array.from(segmenter.segment(text), ({ segment }) => segment);
 }
 
 /** Returns the width of one grapheme, which is 0, 1 or 2 columns. */
-export function graphemeWidth(grapheme: string): number {
+function graphemeWidth(grapheme: string): number {
   if (/^[\p{Mark}\u200b-\u200f\u2060]+$/u.test(grapheme)) return 0;
   return EMOJI.test(grapheme) ? 2 : eastAsianWidth(grapheme.codePointAt(0) ?? 0);
 }

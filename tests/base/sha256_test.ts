@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { createHash, createHmac } from "node:crypto";
 import { hexOf } from "../../lib/base/encoding/bytes.ts";
-import { hmacSha256, sha256, truncatedSha256 } from "../../lib/base/encoding/sha256.ts";
+import { hmacSha256, truncatedSha256 } from "../../lib/base/encoding/sha256.ts";
 
 const inputs = Array.from(
   { length: 200 },
@@ -14,12 +14,6 @@ Deno.test("the truncated hash equals the runtime's at every length", () => {
   for (const input of inputs) {
     const expected = createHash("sha256").update(input).digest("hex").slice(0, 32);
     assertEquals(hexOf(truncatedSha256(input)), expected);
-  }
-});
-
-Deno.test("the whole hash equals the runtime's on both sides of its threshold", () => {
-  for (const input of [...inputs, new Uint8Array(512), new Uint8Array(513)]) {
-    assertEquals(hexOf(sha256(input)), createHash("sha256").update(input).digest("hex"));
   }
 });
 

@@ -3,7 +3,7 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { concatBytes, utf8 } from "../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
-import { fileText, isUtf16, textChunks } from "../../lib/base/text/text_encoding.ts";
+import { fileText, textChunks } from "../../lib/base/text/text_encoding.ts";
 import { rejectsWith } from "../support/refusals.ts";
 import { utf16 } from "../support/utf16.ts";
 
@@ -44,40 +44,24 @@ Deno.test("UTF-16 with a byte order mark gives the same text, wherever its chunk
     assertEquals(fileText(bytes, "f", "usage"), text);
     for (const size of [1, 2, 3, 100]) assertEquals(await textOfChunks(bytes, size), utf8(text));
     const truncated = bytes.subarray(0, -1);
-    await rejectsWith("malformed", () => textOfChunks(truncated, 3), "an incomplete character");
-    assertThrows(() => fileText(truncated, "f", "usage"), TrilogError, "an incomplete character");
+    await rejectsWith("malformed", () => textOfChunks(truncated, 3), "Save it as UTF-8");
+    assertThrows(() => fileText(truncated, "f", "usage"), TrilogError, "Save it as UTF-8");
     assertThrows(
       () => fileText(bytes.subarray(2), "f", "usage"),
       TrilogError,
-      "without a byte order",
+      "Save it as UTF-8",
     );
   }
   const utf32 = new Uint8Array([0xff, 0xfe, 0, 0, 0x61, 0, 0, 0]);
-  assertThrows(() => fileText(utf32, "f", "usage"), TrilogError, "it is UTF-32");
+  assertThrows(() => fileText(utf32, "f", "usage"), TrilogError, "Save it as UTF-8");
+  await rejectsWith("malformed", () => textOfChunks(utf32, 3), "Save it as UTF-8");
 });
 
-Deno.test("text in a code page is refused with the line number", () => {
+Deno.test("text in a code page is refused", () => {
   const latin1 = new Uint8Array([...utf8("user\n"), 0x53, 0x63, 0x68, 0x6c, 0xfc, 0x73, 10, 0xe9]);
   assertThrows(
     () => fileText(latin1, "f", "usage"),
     TrilogError,
-    "Cannot read f: line 2 is not UTF-8 (from Latin-1: iconv",
+    "Cannot read f: it is not UTF-8",
   );
-});
-
-Deno.test("attack: two million empty lines before a wrong byte", () => {
-  const bytes = new Uint8Array(2 ** 21).fill(10);
-  for (const at of [0, 1, 12_345, bytes.length - 1]) {
-    bytes[at] = 0xfc;
-    assertThrows(() => fileText(bytes, "f", "usage"), TrilogError, `f: line ${at + 1} is not`);
-    bytes[at] = 10;
-  }
-});
-
-Deno.test("UTF-16 is detected without a byte order mark, but a few zeros are not mistaken for it", () => {
-  assertEquals(isUtf16(new Uint8Array([0x61, 0, 0x62, 0])), true);
-  assertEquals(isUtf16(new Uint8Array([0, 0x61, 0, 0x62])), true);
-  for (const bytes of [[], [0x61], [0x61, 0], [0, 0, 0, 0], [0x61, 0, 0x62, 0x63]]) {
-    assertEquals(isUtf16(new Uint8Array(bytes)), false);
-  }
 });

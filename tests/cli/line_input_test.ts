@@ -16,9 +16,8 @@ const cut = (bytes, at) => ReadableStream.from([bytes.subarray(0, at), bytes.sub
 const TEXT = "größe\r\n\r\na\rb\r\n";
 
 Deno.test("text from Windows gives the same lines as a clean one, wherever it is cut", async () => {
-  const joined = `${TEXT.replace("a", "\ufeffa")}\x1a`;
   for (
-    const bytes of [utf8(TEXT), utf8(`\ufeff${TEXT}`), utf16(TEXT), utf8(joined), utf16(joined)]
+    const bytes of [utf8(TEXT), utf8(`\ufeff${TEXT}`), utf16(TEXT)]
   ) {
     for (let at = 0; at <= bytes.length; at += 1) {
       assertEquals(await read(plainText(cut(bytes, at))), utf8("größe\n\na\rb\n"));
@@ -26,8 +25,12 @@ Deno.test("text from Windows gives the same lines as a clean one, wherever it is
   }
 });
 
-Deno.test("text in another encoding is refused with its cause", async () => {
-  await assertRejects(() => read(plainText(cut(utf16(TEXT).subarray(2), 8))), Error, "UTF-16");
+Deno.test("the first line of a joined file loses its byte order mark", () => {
+  assertEquals(onlyText((line) => line)(utf8("\ufeffa\n")), utf8("a\n"));
+});
+
+Deno.test("text in another encoding is refused", () => {
+  assertThrows(() => onlyText(() => null)(utf16("a\n").subarray(2)), Error, "--input bytes");
   assertThrows(() => onlyText(() => null)(Uint8Array.of(0xf6, 10)), Error, "--input bytes");
 });
 

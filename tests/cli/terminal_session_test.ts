@@ -47,6 +47,4 @@ Deno.test("a signal at the prompt restores the terminal's settings", async () =>
   controller.abort();
   await served;
   assertEquals(terminal.rawModes, [true, false]);
-  // This sequence turns bracketed paste off.
-  assertStringIncludes(terminal.stderr, "\x1b[?2004l");
 });

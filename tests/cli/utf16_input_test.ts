@@ -1,6 +1,6 @@
 /** These tests give every reader of users' text a file as Windows PowerShell saves it. */
 
-import { assertEquals, assertRejects } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
 import { TerminalSession } from "../../lib/cli/apps/terminal_session.ts";
 import { readSecret, readToken } from "../../lib/cli/credentials/secrets.ts";
@@ -9,13 +9,16 @@ import { temporaryDirectory } from "../support/surroundings.ts";
 import { utf16 } from "../support/utf16.ts";
 import { FakeTerminal } from "../terminal/fake_terminal.ts";
 
-/** Returns the lines that reach the commands of a prompt. */
+/** Returns the lines that reach the commands of a prompt, and the codes of unreadable ones. */
 async function linesOf(input: Uint8Array): Promise<string[]> {
   const lines: string[] = [];
   const terminal = new FakeTerminal({ input: [input] });
   const context = { terminal, words: [], json: false, signal: new AbortController().signal };
   const session = new TerminalSession(context, { prompt: "a1", language: "atm" });
-  await session.serve({ line: (line) => void lines.push(line) ?? null });
+  await session.serve({
+    line: (line) => void lines.push(line) ?? null,
+    unreadable: ({ code }) => void lines.push(code) ?? null,
+  });
   return lines;
 }
 
@@ -23,11 +26,8 @@ Deno.test("a script in UTF-16 reaches the prompts of atm and kv line by line", a
   for (const order of ["little", "big"]) {
     const script = utf16("set größe 1\r\nget größe", order);
     assertEquals(await linesOf(script), ["set größe 1", "get größe"]);
-    await assertRejects(
-      () => linesOf(script.subarray(2)),
-      Error,
-      "UTF-16 without a byte order mark",
-    );
+    const unmarked = await linesOf(script.subarray(2));
+    assertEquals(unmarked, ["malformed", "malformed"]);
   }
 });
 

@@ -102,16 +102,10 @@ Deno.test("text lines lose LF and CRLF only", async () => {
   assertEquals(text, ["a", "b", "", " \u00e4\rc", "last"]);
 });
 
-Deno.test("joined files lose their byte order marks and a final Ctrl-Z, and nothing else", async () => {
-  const cases = [
-    ["\ufeffa\r\n\ufeff\ufeffb\r\n\x1a", ["a", "b"]],
-    ["a\n\ufeffb\x1a", ["a", "b"]],
-    ["a\ufeff\x1a\n\x1a\ufeff\n\ufefc\n", ["a\ufeff\x1a", "\x1a\ufeff", "\ufefc"]],
-  ];
-  for (const [text, lines] of cases) {
-    for (let size = 1; size <= utf8(text).length; size += 1) {
-      assertEquals(await Array.fromAsync(readTextLines(inChunks(utf8(text), size))), lines);
-    }
+Deno.test("each line of joined files loses its byte order mark", async () => {
+  const input = utf8("\ufeffa\r\n\ufeffb\ufeff\r\n");
+  for (let size = 1; size <= input.length; size += 1) {
+    assertEquals(await Array.fromAsync(readTextLines(inChunks(input, size))), ["a", "b\ufeff"]);
   }
 });
 
@@ -130,7 +124,7 @@ Deno.test("an unreadable text line yields an error, and reading continues with t
       const shown = lines.map((line) => typeof line === "string" ? line : line.message);
       assertEquals(shown, [
         "one",
-        "Cannot read line 2: it is not UTF-8. Save the input as UTF-8",
+        "Cannot read line 2: it is not UTF-8 text. Save the input as UTF-8",
         "three",
         "Cannot read line 4: it is longer than 6B",
         ...(tail.endsWith("last") ? ["last"] : []),

@@ -2,14 +2,13 @@
 
 interface Buffers {
   byteLength(text: string): number;
-  from(buffer: ArrayBufferLike, offset: number, length: number): { toString(): string };
 }
 
 let loadedBuffers: Buffers | undefined;
 
 /**
- * Returns the faster functions for text that all server runtimes have. The lab's browser lacks them,
- * and Deno loads them when they are first read.
+ * Returns `Buffer`, which measures a value of megabytes without a loop over its characters. The lab's
+ * browser lacks it, and Deno loads it when it is first read.
  */
 function buffers(): Buffers | undefined {
   return loadedBuffers ??= (globalThis as { Buffer?: Buffers }).Buffer;
@@ -79,9 +78,7 @@ export function utf8Length(text: string): number {
 
 /** Decodes UTF-8. Throws a `TypeError` if the bytes are not valid UTF-8. */
 export function textOf(bytes: Uint8Array): string {
-  // A call of the decoder costs three times as much, so it only judges what may be invalid.
-  const text = buffers()?.from(bytes.buffer, bytes.byteOffset, bytes.length).toString();
-  return text === undefined || text.includes("\ufffd") ? strictDecoder.decode(bytes) : text;
+  return strictDecoder.decode(bytes);
 }
 
 /** Decodes UTF-8 for display. Invalid bytes are replaced by U+FFFD. */

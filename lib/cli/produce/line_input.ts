@@ -1,14 +1,14 @@
 /** This module prepares the input of `trilog produce` whose lines are the messages' values. */
 
-import { concatBytes, EMPTY_BYTES, textOf } from "../../base/encoding/bytes.ts";
+import { concatBytes, EMPTY_BYTES, utf8 } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { hasBom, isUtf16, joinedTextChunks } from "../../base/text/text_encoding.ts";
+import { isUtf16, lineText, markedEncoding, textChunks } from "../../base/text/text_encoding.ts";
 import type { MessageReader } from "./message_readers.ts";
 
 const NEWLINE = 10;
 const CARRIAGE_RETURN = 13;
-/** This many bytes reveal a byte order mark or UTF-16. */
-const START_BYTES = 4;
+/** This many bytes reveal a byte order mark. */
+const START_BYTES = 3;
 
 /** Yields a text as UTF-8 without a byte order mark, and with LF in place of CRLF. */
 export async function* plainText(
@@ -16,7 +16,7 @@ export async function* plainText(
 ): AsyncGenerator<Uint8Array, void, void> {
   /** A CR at the end of a chunk waits for the next byte. */
   let held: Uint8Array = EMPTY_BYTES;
-  for await (const chunk of joinedTextChunks(input)) {
+  for await (const chunk of textChunks(input)) {
     const bytes = concatBytes([held, chunk]);
     const end = bytes.length - (bytes.at(-1) === CARRIAGE_RETURN ? 1 : 0);
     held = bytes.subarray(end);
@@ -32,13 +32,13 @@ export async function* plainText(
 /** Wraps a reader to refuse a line that is not UTF-8. */
 export function onlyText(read: MessageReader): MessageReader {
   return (line) => {
-    try {
-      textOf(line);
-    } catch (cause) {
-      const reason = "it is not UTF-8. Save it as UTF-8, or send it unchanged with --input bytes";
-      throw new TrilogError("invalid_argument", `Cannot read message: ${reason}`, { cause });
+    const text = lineText(line);
+    if (text === null) {
+      const reason =
+        "it is not UTF-8 text. Save it as UTF-8, or send it unchanged with --input bytes";
+      throw new TrilogError("invalid_argument", `Cannot read message: ${reason}`);
     }
-    return read(line);
+    return read(utf8(text));
   };
 }
 
@@ -72,14 +72,13 @@ export async function* warningOfWindowsText(
 
 function warningOf(start: Uint8Array, hasCrlf: boolean): string | null {
   if (isUtf16(start)) {
-    const remedy = hasBom(start)
-      ? "--input text"
-      : `iconv -f UTF-16${start[0] === 0 ? "BE" : "LE"} -t UTF-8`;
-    return "standard input looks like UTF-16; it is sent as raw bytes, so lines will not be split " +
-      `correctly (${remedy} converts it)`;
+    return "standard input is UTF-16; it is sent as raw bytes, so lines will not be split " +
+      "correctly (--input text converts it)";
   }
   const causes = [
-    ...hasBom(start) ? ["a byte order mark, which stays in the first message"] : [],
+    ...markedEncoding(start) !== null
+      ? ["a byte order mark, which stays in the first message"]
+      : [],
     ...hasCrlf ? ["CRLF line endings, so its messages end with a carriage return"] : [],
   ];
   if (causes.length === 0) return null;

@@ -3,6 +3,7 @@
  * module. This is one of the few files that may use `Deno`.
  */
 
+import { markedEncoding } from "../../base/text/text_encoding.ts";
 import { dirname, extname, join } from "@std/path";
 import { systemErrorReason } from "../../terminal/system_errors.ts";
 import { filesInTar, isTar, type TarFile } from "./tar_archives.ts";
@@ -55,7 +56,7 @@ export function fileAt(source: string, path: string): SubmittedFile {
 export function sourceText({ path, bytes, read }: SubmittedFile): string {
   if (!SOURCE_FILE.test(path) || bytes > MAX_BYTES) return "";
   const data = read();
-  return new TextDecoder(data[0] === 0xff && data[1] === 0xfe ? "utf-16le" : "utf-8").decode(data);
+  return new TextDecoder(markedEncoding(data) ?? "utf-8").decode(data);
 }
 
 /**

@@ -2,6 +2,7 @@
 
 import { dirname, join } from "@std/path";
 import { fileURLToPath } from "node:url";
+import { markedEncoding } from "../../base/text/text_encoding.ts";
 import { persisterIn } from "./go/sources.ts";
 import type { FileTexts, Language, LanguageFiles } from "./language.ts";
 
@@ -54,8 +55,7 @@ export function readFiles(folder: string, isWanted: (path: string) => boolean): 
 
 /** Windows PowerShell saves text as UTF-16. The decoder drops a byte order mark. */
 function decode(bytes: Uint8Array): string {
-  const encoding = bytes[0] === 0xff ? "utf-16le" : bytes[0] === 0xfe ? "utf-16be" : "utf-8";
-  return new TextDecoder(encoding).decode(bytes);
+  return new TextDecoder(markedEncoding(bytes) ?? "utf-8").decode(bytes);
 }
 
 export function writeFiles(folder: string, files: FileTexts): void {

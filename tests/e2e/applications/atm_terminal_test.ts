@@ -15,9 +15,8 @@ import { findScript } from "../../../tools/harness/programs.ts";
 
 const script = findScript();
 
-/** Bracketed paste is on while a line is typed. */
-const PROMPT_BEGINS = "\x1b[?2004h";
-const PROMPT_ENDS = "\x1b[?2004l";
+/** The end of the screen while a line is being typed. */
+const PROMPT = /> [^\r\n]*$/;
 const withTerminal = skippedIf(script === null);
 
 /** A simulated user at a terminal. */
@@ -25,7 +24,7 @@ class Person {
   private constructor(readonly process: RunningProcess) {}
 
   static start(harness: Harness, words: readonly string[], history = ""): Person {
-    const line = `TRILOG_HISTORY=${history} exec ` +
+    const line = `TERM=xterm TRILOG_HISTORY=${history} exec ` +
       [harness.binary, ...words].map((word) => `'${word}'`).join(" ");
     return new Person(harness.startCommand(script!, "-qec", line, "/dev/null"));
   }
@@ -35,10 +34,7 @@ class Person {
    * would handle control keys itself.
    */
   async press(keys: string): Promise<void> {
-    await eventually("a prompt", () => {
-      const text = this.process.text("stdout");
-      return text.lastIndexOf(PROMPT_BEGINS) > text.lastIndexOf(PROMPT_ENDS);
-    });
+    await eventually("a prompt", () => PROMPT.test(this.screen));
     await this.process.write(keys);
   }
 
@@ -74,7 +70,9 @@ withTerminal.test("a terminal has a prompt, completes commands, recalls lines, a
   const history = harness.temporaryPath("history");
   const person = Person.start(harness, words, history);
   await person.waitForText("atm> ");
-  await person.types("dep\talice 5\r", "alice 5.00\r\n");
+  // A Tab that arrives together with later keys is pasted text.
+  await person.types("dep\t", "deposit ");
+  await person.types("alice 5\r", "alice 5.00\r\n");
   await person.types("\x1b[A\r", "alice 10.00\r\n");
   await person.types("withdraw alice 11\r", "error insufficient_funds: ");
   await person.types("withdraw alice 1\x15deposit alice 0.25\r", "alice 10.25\r\n");
