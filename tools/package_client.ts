@@ -102,7 +102,7 @@ function readme({ name, version, bin }: Manifest): string {
     : "It includes the command: `npx trilog server` runs a server. `trilog-client` is the library alone.";
   return `# ${name} ${version}
 
-Background jobs, producers and consumers of trilog's queue, for Deno and for Node.js from 20 on.
+Background jobs, producers and consumers of trilog's queue, for Deno and for Node.js 26 or later.
 ${contents}
 
     import { Client } from "${name}";
@@ -117,7 +117,7 @@ ${contents}
 
 CommonJS programs use \`require("${name}")\`. The documentation is in \`client.d.ts\`.
 
-\`${name}/raft\` replicates a state machine of your own, from Node.js 20.15 on. See \`raft.d.ts\`.
+\`${name}/raft\` replicates a state machine of your own. See \`raft.d.ts\`.
 `;
 }
 

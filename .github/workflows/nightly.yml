@@ -35,10 +35,11 @@ jobs:
           # The upgrade builds earlier releases from their commits.
           fetch-depth: 0
           persist-credentials: false
+      - uses: ./.github/actions/languages
       # The outside suites run in namespaces, which Ubuntu denies to ordinary users by default.
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-      # The suites install restic, SeaweedFS and other versions of Python with micromamba.
-      - if: contains(matrix.part, 'restic') || contains(matrix.part, 'django')
+      # The suites install restic and SeaweedFS with micromamba.
+      - if: contains(matrix.part, 'restic')
         run: |
           conda create -qy -p "$RUNNER_TEMP/mamba" --override-channels -c conda-forge micromamba
           sudo ln -s "$RUNNER_TEMP/mamba/bin/micromamba" /usr/local/bin/micromamba

@@ -33,6 +33,7 @@ jobs:
           # `trilog --version` shows what `git describe` prints.
           fetch-depth: 0
           persist-credentials: false
+      - uses: ./.github/actions/languages
       - run: npx -y deno@2.9.6 task release build ${TAG:+--tag "$TAG"}
         env:
           TAG: ${{ github.ref_type == 'tag' && github.ref_name || '' }}
@@ -55,6 +56,7 @@ jobs:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
+      - uses: ./.github/actions/languages
       - uses: actions/download-artifact@v8
         with:
           name: built
@@ -78,6 +80,7 @@ jobs:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
+      - uses: ./.github/actions/languages
       - uses: actions/download-artifact@v8
         with:
           name: built
@@ -145,11 +148,11 @@ jobs:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      # Trusted publishing needs Node.js 22.14 and npm 11.5.1, and staging needs npm 11.15.
+      # Trusted publishing and staging need a newer npm than the runner has.
       - if: matrix.target == 'npm'
         uses: actions/setup-node@v7
         with:
-          node-version: 24
+          node-version: 26
           package-manager-cache: false
       - if: matrix.target == 'npm'
         run: npm install --global npm@11.19.1

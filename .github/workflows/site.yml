@@ -50,6 +50,7 @@ jobs:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
+      - uses: ./.github/actions/languages
       - id: pages
         uses: actions/configure-pages@v6
       # The path is empty if the site has a domain of its own.

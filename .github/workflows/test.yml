@@ -45,6 +45,7 @@ jobs:
           # The upgrade tests build earlier releases from their commits.
           fetch-depth: 0
           persist-credentials: false
+      - uses: ./.github/actions/languages
       # The manual's pages run in namespaces, which Ubuntu denies to ordinary users by default.
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/run ${{ matrix.part }}
@@ -62,6 +63,7 @@ jobs:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
+      - uses: ./.github/actions/languages
       - run: npx -y deno@2.9.6 task test
       - name: Run the README's server, three ATMs and a job in each language
         if: ${{ !cancelled() }}
@@ -86,4 +88,5 @@ jobs:
         with:
           fetch-depth: 0
           persist-credentials: false
+      - uses: ./.github/actions/languages
       - run: npx -y deno@2.9.6 task upgrade

@@ -140,8 +140,8 @@ def test_endless_headers_are_refused():
 
 def test_a_refusal_is_still_read_after_the_error_of_macos():
     connection = mock.Mock(**{"send.side_effect": OSError(errno.EPROTOTYPE, "")})
-    (wait := Wait(Limits(30, 30, 30))).end_dial(1)
-    assert not _sockets._send(connection, b"x", wait)
+    transfer = Wait(Limits(30, 30, 30)).begin_transfer(connection, 1)
+    assert not _sockets._send(b"x", transfer)
 
 
 @pytest.mark.parametrize("must_wait", [False, True])

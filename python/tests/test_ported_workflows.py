@@ -4,8 +4,6 @@ import asyncio
 import contextlib
 import contextvars
 import functools
-import sys
-import types
 from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 
@@ -353,18 +351,6 @@ def test_a_queue_passes_no_error_of_its_check_of_defaults_to_the_handler(shop, m
             shop.step(job, "refund")
 
     assert (run_job(queue, {}).state, outages, shop.effects) == ("done", [], [])
-
-
-def test_steps_run_beside_django_4_0(orders, shop, monkeypatch):
-    modules = {
-        "django": {"VERSION": (4, 0, 10, "final", 0)},
-        "django.conf": {"settings": types.SimpleNamespace(configured=True)},
-        "django.db": {"connections": types.SimpleNamespace(all=lambda: [])},
-    }
-    for name, fields in modules.items():
-        monkeypatch.setitem(sys.modules, name, types.SimpleNamespace(**fields))
-    orders.handler(lambda job: shop.step(job, "ship"))
-    assert run_job(orders, None).state == "done"
 
 
 def test_the_collector_can_close_a_step_in_another_context(orders):

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import inspect
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -34,7 +35,7 @@ def retried(client, name, work):
         async def handle_async(job):
             return await handle(job)
 
-        queue.handler(handle_async if asyncio.iscoroutinefunction(first) else handle)
+        queue.handler(handle_async if inspect.iscoroutinefunction(first) else handle)
         work(queue)
         job = queue.add(None)
         with pytest.raises(trilog.JobFailedError):

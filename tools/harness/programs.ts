@@ -56,8 +56,8 @@ export function findScript(): string | null {
 
 /** Finds a Go with which `trilog grade` can build. */
 export function findGo(): string | null {
-  // This package is as old as the oldest supported release.
-  return findProgram("Go 1.24 or later", ["go"], ["list", "weak"]);
+  const module = `${import.meta.dirname}/../../lib/course/languages/go/module`;
+  return findProgram("Go 1.27 or later", ["go"], ["-C", module, "list", "-m"]);
 }
 
 /** Finds a Python interpreter that has this module. */

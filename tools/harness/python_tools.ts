@@ -8,17 +8,16 @@ import { CACHE, installOnce } from "./installation.ts";
 
 export const PACKAGE = join(ROOT, "python");
 const REQUIREMENTS = join(PACKAGE, "requirements-dev.txt");
-const PROBE = ["-c", "import ensurepip, sys; sys.exit(sys.version_info < (3, 10))"];
+const PROBE = ["-c", "import ensurepip, sys; sys.exit(sys.version_info < (3, 15))"];
 
 export function findModernPython(): string | null {
-  return findProgram("Python 3.10 or later, with venv", ["python3"], PROBE);
+  return findProgram("Python 3.15 or later, with venv", ["python3"], PROBE);
 }
 
 /** Returns the interpreter of an environment with these packages, which is kept for later runs. */
 export async function environmentWith(
   name: string,
   requirements: string,
-  base?: string,
 ): Promise<string> {
   const directory = join(CACHE, name);
   const python = join(directory, "bin", "python3");
@@ -26,7 +25,7 @@ export async function environmentWith(
   using lock = Deno.openSync(`${directory}.lock`, { create: true, write: true });
   await lock.lock(true);
   await installOnce(directory, [requirements], async () => {
-    await outputOf([base ?? findModernPython()!, "-m", "venv", directory]);
+    await outputOf([findModernPython()!, "-m", "venv", directory]);
     await outputOf([python, "-m", "pip", "install", "--quiet", ...requirements.trim().split("\n")]);
   });
   return python;

@@ -54,8 +54,8 @@ type Shown = ReadonlyMap<string, Declaration>;
 
 /** Returns whether this machine can generate the page. If not, it says that Python is missing. */
 export function hasPython(): boolean {
-  const probe = ["-c", "import sys; sys.exit(sys.version_info < (3, 10))"];
-  return findProgram("python3 (3.10 or later)", ["python3"], probe) !== null;
+  const probe = ["-c", "import sys; sys.exit(sys.version_info < (3, 15))"];
+  return findProgram("python3 (3.15 or later)", ["python3"], probe) !== null;
 }
 
 export async function readPythonApi(): Promise<PythonApi> {

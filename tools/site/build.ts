@@ -80,7 +80,7 @@ async function run(action: string, ...words: string[]): Promise<void> {
     .catch((error) => {
       if (!(error instanceof Deno.errors.NotFound)) throw error;
       throw new Error(
-        `Cannot ${action}: ${words[0]} is missing. Install Node.js 20 or later`,
+        `Cannot ${action}: ${words[0]} is missing. Install Node.js 26 or later`,
       );
     });
   if (!success) {

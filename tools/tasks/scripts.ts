@@ -327,8 +327,7 @@ export const SUITES: Scripts = {
   },
   "django": {
     script: "tests/integration/python/django.ts",
-    description: "test the Django backend with the oldest and the newest Python and Django; " +
-      "needs PostgreSQL and micromamba",
+    description: "test the Django backend with Django 5.2 and django-tasks; needs PostgreSQL",
   },
   "previous-release": {
     script: "tests/releases/previous/run.ts",

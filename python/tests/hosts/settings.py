@@ -3,7 +3,7 @@
 SECRET_KEY = "test"
 ALLOWED_HOSTS = ["127.0.0.1"]
 ROOT_URLCONF = "hosts.web"
-INSTALLED_APPS = ["django_tasks", "trilog.django", "hosts"]
+INSTALLED_APPS = ["trilog.django", "hosts"]
 # The backport imports the lazy admin site, which gevent evaluates when it looks for locks.
 INSTALLED_APPS += [f"django.contrib.{name}" for name in ("admin", "auth", "contenttypes")]
 SILENCED_SYSTEM_CHECKS = [f"admin.E{number}" for number in (403, 406, 408, 409, 410)]

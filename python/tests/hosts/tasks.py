@@ -1,6 +1,6 @@
 """A task and a queue that both double a number."""
 
-from django_tasks import task
+from django.tasks import task
 
 import trilog
 

@@ -74,12 +74,12 @@ Deno.test("without a recent Go or Python, the grader says what to install", asyn
   ];
   const missing = await execute(command, { cwd, env: { PATH: bin } });
   assertEquals(missing.code, 1);
-  assertMatch(missing.stdout, /^ann: not graded: go is not on the PATH; install Go 1.24 or later/m);
-  assertMatch(missing.stdout, /^bob: not graded: python3 is not on the PATH; install Python 3.10/m);
+  assertMatch(missing.stdout, /^ann: not graded: go is not on the PATH; install Go 1.27 or later/m);
+  assertMatch(missing.stdout, /^bob: not graded: python3 is not on the PATH; install Python 3.15/m);
   for (const [name, output] of [["go", "go1.19.8"], ["python3", '[3, 9, "python3"]']]) {
     Deno.writeTextFileSync(join(bin, name), `#!/bin/sh\necho '${output}'\n`, { mode: 0o755 });
   }
   const old = await execute(command, { cwd, env: { PATH: bin } });
-  assertMatch(old.stdout, /^ann: not graded: go1.19.8 is too old; install Go 1.24/m);
-  assertMatch(old.stdout, /^bob: not graded: Python 3.9 is too old; install Python 3.10/m);
+  assertMatch(old.stdout, /^ann: not graded: go1.19.8 is too old; install Go 1.27/m);
+  assertMatch(old.stdout, /^bob: not graded: Python 3.9 is too old; install Python 3.15/m);
 });

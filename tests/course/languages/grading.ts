@@ -13,8 +13,8 @@ import { RAFT_MISTAKES } from "../student/mistakes.ts";
 import { FILE_NAMES, type Language, MISTAKES, solution } from "./mistakes.ts";
 
 export function findPython(): string | null {
-  const probe = ["-c", "import sys; sys.exit(sys.version_info < (3, 10))"];
-  return findProgram("Python 3.10 or later", ["python3"], probe);
+  const probe = ["-c", "import sys; sys.exit(sys.version_info < (3, 15))"];
+  return findProgram("Python 3.15 or later", ["python3"], probe);
 }
 
 export interface Graded {

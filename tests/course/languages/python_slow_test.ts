@@ -30,7 +30,7 @@ Deno.test("our Python passes ruff and mypy", { ignore: findModernPython() === nu
     "-m",
     "mypy",
     "--strict",
-    "--python-version=3.10",
+    "--python-version=3.15",
     "--cache-dir",
     cache,
   ];

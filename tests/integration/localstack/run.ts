@@ -1,6 +1,6 @@
 /**
  * This script (`deno task suite localstack`) runs those of LocalStack's SQS tests that were validated
- * against Amazon, and writes the result into README.md. It needs Linux, git and Python 3.10 or
+ * against Amazon, and writes the result into README.md. It needs Linux, git and Python 3.15 or
  * later. The tests and their server run in a network namespace that has only loopback, so that the
  * SDK cannot reach Amazon or a metadata address.
  *

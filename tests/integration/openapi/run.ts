@@ -1,6 +1,6 @@
 /**
  * This script (`deno task suite openapi`) checks `/openapi.json` with other people's tools, against a
- * server that it starts on this machine. It needs Python 3.10 or later with the `venv` module.
+ * server that it starts on this machine. It needs Python 3.15 or later with the `venv` module.
  *
  *     deno task suite openapi                 runs all steps
  *     deno task suite openapi install         only installs the tools, in ~/.cache/trilog-openapi

@@ -7,12 +7,10 @@ import type { Harness } from "../../../tools/harness/harness.ts";
 import { partsOf } from "../../../tools/harness/manual_page.ts";
 import { INSTALL_MS, OPEN_TELEMETRY, startIn } from "../../../tools/harness/npm_project.ts";
 
-const TOOLS = ["typescript@5", "@types/node@20", "zod@4.6.7", "valibot@1.6.0", "arktype@3.0.7"];
-/** The manual uses `node:sqlite`, which the types of Node.js 20 do not declare. */
-const NODE_22_TYPES = "node-22-types@npm:@types/node@22";
+const TOOLS = ["typescript@5", "@types/node@26", "zod@4.6.7", "valibot@1.6.0", "arktype@3.0.7"];
 
 /** What the project must install besides trilog's package. */
-export const TYPE_CHECK_PACKAGES = [...TOOLS, NODE_22_TYPES, ...OPEN_TELEMETRY];
+export const TYPE_CHECK_PACKAGES = [...TOOLS, ...OPEN_TELEMETRY];
 
 interface Manual {
   /** The checkout that has the manual. */
@@ -42,7 +40,6 @@ function writeManualPrograms(project: string, { root, pages }: Manual): string[]
   );
   return [
     ...blocks,
-    "node_modules/node-22-types/sqlite.d.ts",
     "example/web.ts",
     "example/worker.ts",
     "example/tenants.ts",

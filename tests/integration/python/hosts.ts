@@ -15,9 +15,7 @@ import {
 const HOSTS = ["gevent==26.9.0", "gunicorn==27.0.1", "pyuwsgi==2.0.31", "tornado==6.6.2"];
 
 const shared = frameworkRequirements().split("\n")
-  .filter((line) =>
-    /^(aiohappyeyeballs|django|django-tasks|httptools|pytest|urllib3|uvicorn)=/.test(line)
-  );
+  .filter((line) => /^(aiohappyeyeballs|django|httptools|pytest|urllib3|uvicorn)=/.test(line));
 const python = await environmentWith("trilog-hosts", [...shared, ...HOSTS].join("\n"));
 await withHarness(async (harness) => {
   const paths = [await installedWheel(), join(PACKAGE, "tests")];

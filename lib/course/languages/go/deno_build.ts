@@ -10,7 +10,7 @@ import { BuildError, moduleFiles } from "./sources.ts";
 import { compileErrorsIn } from "./traces.ts";
 
 /** The first release that can export functions from WebAssembly. */
-const OLDEST_MINOR_VERSION = 24;
+const OLDEST_MINOR_VERSION = 27;
 const INSTALL = `install Go 1.${OLDEST_MINOR_VERSION} or later from https://go.dev/dl`;
 /** The first build also compiles the standard library. */
 const BUILD_TIMEOUT_MS = 10 * 60_000;

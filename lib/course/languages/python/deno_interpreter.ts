@@ -3,7 +3,7 @@
 import { runTool } from "../deno_tools.ts";
 import { CannotRun } from "../language.ts";
 
-const OLDEST_MINOR_VERSION = 10;
+const OLDEST_MINOR_VERSION = 15;
 const INSTALL = `install Python 3.${OLDEST_MINOR_VERSION} or later from https://www.python.org`;
 const CANDIDATES = [["python3"], ["python"], ["py", "-3"]];
 /**

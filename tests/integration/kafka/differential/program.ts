@@ -23,7 +23,7 @@ export interface RunningSystems {
 
 /** Finds a Go that is recent enough for this module. */
 function findGo(): string | null {
-  return findProgram("Go 1.26", ["go"], ["-C", import.meta.dirname!, "list", "-m"]);
+  return findProgram("Go 1.27", ["go"], ["-C", import.meta.dirname!, "list", "-m"]);
 }
 
 /** Returns whether Java, Maven and Go are installed, and prints the name of each that is not. */

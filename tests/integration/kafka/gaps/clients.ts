@@ -92,7 +92,7 @@ function goClient(name: string, variant: string = name): Client {
   const read = (file: string) => Deno.readTextFileSync(join(GO_MODULE, file));
   const version = new RegExp(`/${name} v(\\S+)`).exec(read("go.mod"))![1];
   const command = async () => {
-    const go = findProgram("Go 1.26", ["go"], ["-C", GO_MODULE, "list", "-m"]);
+    const go = findProgram("Go 1.27", ["go"], ["-C", GO_MODULE, "list", "-m"]);
     if (go === null) return null;
     const download = outputOf([go, "-C", GO_MODULE, "mod", "download"]);
     if (!await hasDownloaded("the Kafka clients for Go", download)) return null;

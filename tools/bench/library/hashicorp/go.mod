@@ -1,6 +1,6 @@
 module member
 
-go 1.26.0
+go 1.27
 
 // raft-boltdb 2.3.1 needs a package that the go-metrics of this raft no longer has.
 require (
