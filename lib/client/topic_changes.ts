@@ -31,7 +31,6 @@ export async function changeTopic(
     send(alterTopicMethod, { requestId: newRequestId(), ...settings, partitions });
   const configure = (fields: typeof settings) =>
     send(configureTopicMethod, { requestId: newRequestId(), ...fields, options, ifChecksum: null });
-  // A request without options also works at feature level 1.
   if (options.length === 0) return void await alter();
   if (partitions === null) return void await configure(settings);
   await alter();

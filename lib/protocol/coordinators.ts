@@ -5,18 +5,8 @@
  */
 
 import * as t from "../base/encoding/codec.ts";
-import {
-  COORDINATOR_LEVEL,
-  OPEN_JOB_COMPACTION_LEVEL,
-  WORKFLOWS_LEVEL,
-} from "../base/stored_levels.ts";
 import { method, partitionFields, readMethod, type ResponseOf } from "./method.ts";
 import { FORWARDED, harmlessBecause, unprotected } from "../base/requests/effects.ts";
-
-const COORDINATOR_FEATURE = {
-  since: COORDINATOR_LEVEL,
-  act: "store committed offsets in coordinator partitions",
-} as const;
 
 /**
  * Identifies a partition of one particular topic. Its Raft group id is never reused, even if the
@@ -53,7 +43,6 @@ export const changeOffsetsMethod = method(
     /** One response per change, encoded as the partition would have encoded it. */
     responses: t.list(t.packed),
   },
-  COORDINATOR_FEATURE,
 );
 
 /**
@@ -74,7 +63,7 @@ export const groupOffsetsMethod = method("groups.offsets", FORWARDED, {
     /** The error in the format of `errorToWire`, or null if the request succeeded. */
     error: t.packed,
   })),
-}, COORDINATOR_FEATURE);
+});
 
 /**
  * Returns the committed offset of a group or HTTP consumer in one partition. The read is
@@ -103,7 +92,7 @@ export const coordinatorOffsetMethod = readMethod("groups.position", {
   next: t.nullable(t.whole),
   /** The number of the HTTP consumer's requests that have been answered. */
   answeredRequests: t.whole,
-}, COORDINATOR_FEATURE);
+});
 
 /**
  * Returns how far the groups of this coordinator partition have processed a partition. The read is
@@ -118,7 +107,7 @@ export const finishedOffsetMethod = readMethod("groups.finished", {
    * partition reads the topic.
    */
   offset: t.nullable(t.whole),
-}, COORDINATOR_FEATURE);
+});
 
 /**
  * Returns one page of the offsets in [from, to) that all groups of this coordinator partition have
@@ -137,9 +126,7 @@ export const finishedRangesMethod = readMethod("groups.finished_ranges", {
   bounds: t.nullable(t.list(t.whole)),
   /** The offset at which the next page starts, or null if this is the last page. */
   next: t.nullable(t.whole),
-}, { since: OPEN_JOB_COMPACTION_LEVEL, act: "list finished jobs" });
-
-const HELD_IDS = { since: WORKFLOWS_LEVEL, act: "hold job ids" } as const;
+});
 
 /**
  * Like {@link finishedRangesMethod}, for the work group that has the name of the topic. The response
@@ -148,7 +135,6 @@ const HELD_IDS = { since: WORKFLOWS_LEVEL, act: "hold job ids" } as const;
 export const finishedInQueueMethod: typeof finishedRangesMethod = {
   ...finishedRangesMethod,
   name: "groups.finished_in_queue",
-  later: HELD_IDS,
 };
 
 /**
@@ -159,7 +145,6 @@ export const rerunIdsMethod = readMethod(
   "groups.rerun_ids",
   { ...partitionFields, group: t.name, from: t.whole },
   { idHashes: t.binary, next: t.nullable(t.whole), isBehind: t.flag },
-  HELD_IDS,
 );
 
 /** Returns all committed offsets in these partitions, for metrics. The result may be stale. */
@@ -179,7 +164,6 @@ export const coordinatorOffsetsMethod = readMethod(
       work: t.list(t.record({ group: t.name, next: t.whole, oldestOpen: t.whole, open: t.whole })),
     })),
   },
-  COORDINATOR_FEATURE,
 );
 export type PartitionProgress = ResponseOf<typeof coordinatorOffsetsMethod>["partitions"][number];
 
@@ -192,7 +176,6 @@ export const exportOffsetsMethod = readMethod(
   "broker.kept_positions",
   { ...partitionFields, coordinatorPartition: t.whole },
   { groups: t.list(t.packed), consumers: t.list(t.packed) },
-  COORDINATOR_FEATURE,
 );
 
 /**
@@ -216,7 +199,7 @@ export const asker = t.record(requesterFields);
 
 /**
  * Carries a request about consumer groups to their coordinator. The inner request uses a method of
- * the managers, which coordinated groups at feature level 1.
+ * the managers, which forward such requests.
  */
 export const groupRequestMethod = method(
   "groups.request",
@@ -232,7 +215,6 @@ export const groupRequestMethod = method(
     maxWaitMs: t.whole,
   },
   t.packed,
-  { since: COORDINATOR_LEVEL, act: "send requests to coordinator partitions" },
 );
 
 /**
@@ -251,7 +233,6 @@ export const exportGroupsMethod = readMethod(
     /** The name of the last group if more pages follow, and null otherwise. */
     last: t.nullable(t.name),
   },
-  COORDINATOR_FEATURE,
 );
 export type ExportedGroups = ResponseOf<typeof exportGroupsMethod>;
 
@@ -269,5 +250,4 @@ export const groupsImportedMethod = method(
     /** How long a group is kept after its last member has left. 0 means forever. */
     retentionMs: t.whole,
   },
-  COORDINATOR_FEATURE,
 );

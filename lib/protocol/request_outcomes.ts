@@ -4,12 +4,9 @@
  */
 
 import * as t from "../base/encoding/codec.ts";
-import { LATE_COPIES_LEVEL } from "../base/stored_levels.ts";
 import { harmlessBecause } from "../base/requests/effects.ts";
 import { method, partitionFields, readMethod } from "./method.ts";
 import { TrilogError } from "../base/errors.ts";
-
-const later = { since: LATE_COPIES_LEVEL, act: "recognise a repeated request" };
 
 const routeFields = {
   ...partitionFields,
@@ -20,7 +17,7 @@ const routeFields = {
 
 export const findOutcomeMethod = readMethod("groups.find_outcome", routeFields, {
   outcome: t.nullable(t.binary),
-}, later);
+});
 
 /** Afterwards, the coordinator refuses every change that is made on behalf of this route's request. */
 export const storeOutcomeMethod = method(
@@ -32,7 +29,6 @@ export const storeOutcomeMethod = method(
     outcome: t.binary,
   },
   {},
-  later,
 );
 
 /** An outcome that is larger is stored as an empty one, so that its request is still recognised. */

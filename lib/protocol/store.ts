@@ -4,7 +4,6 @@
  */
 
 import * as t from "../base/encoding/codec.ts";
-import { STORE_LEVEL } from "../base/stored_levels.ts";
 import { method, partitionFields, readMethod, withConclusive } from "./method.ts";
 import { COORDINATOR_PARTITIONS, COORDINATOR_TOPIC } from "./jobs/work.ts";
 import { deduplicatedBy, harmlessBecause } from "../base/requests/effects.ts";
@@ -12,14 +11,12 @@ import { deduplicatedBy, harmlessBecause } from "../base/requests/effects.ts";
 /** The store is the partition of the internal topic that follows the coordinator partitions. */
 export const STORE_PARTITION = COORDINATOR_PARTITIONS;
 
-/** Returns whether a partition is the key-value store, in a cluster of feature level 2 or higher. */
+/** Returns whether a partition is the key-value store. */
 export function isStorePartition(
   { topic, partition }: { readonly topic: string; readonly partition: number },
 ): boolean {
   return topic === COORDINATOR_TOPIC && partition === STORE_PARTITION;
 }
-
-export const STORE_FEATURE = { since: STORE_LEVEL, act: "use the key-value store" } as const;
 
 /** Creates the store's partition unless it exists. */
 export const createStoreMethod = withConclusive(
@@ -29,7 +26,6 @@ export const createStoreMethod = withConclusive(
     harmlessBecause("the change cannot be reversed"),
     {},
     {},
-    STORE_FEATURE,
   ),
 );
 
@@ -49,7 +45,6 @@ export const storeCommandsMethod = method(
   deduplicatedBy("its request id"),
   { ...partitionFields, commands: t.list(t.binary) },
   outcomes,
-  STORE_FEATURE,
 );
 
 /**
@@ -60,7 +55,6 @@ export const storeQueriesMethod = readMethod(
   "store.queries",
   { ...partitionFields, queries: t.list(t.binary) },
   outcomes,
-  STORE_FEATURE,
 );
 
 /**
@@ -71,5 +65,4 @@ export const storeWatchMethod = readMethod(
   "store.watch",
   { ...partitionFields, prefix: t.binary, exact: t.flag, after: t.whole, maxWaitMs: t.whole },
   t.packed,
-  STORE_FEATURE,
 );

@@ -10,7 +10,7 @@
  */
 
 import * as t from "../base/encoding/codec.ts";
-import { TRANSACTION_TICKETS_LEVEL, TRANSACTIONS_LEVEL } from "../base/stored_levels.ts";
+import { TRANSACTION_TICKETS_LEVEL } from "../base/stored_levels.ts";
 import { asker, partitionRef } from "./coordinators.ts";
 import {
   method,
@@ -21,8 +21,6 @@ import {
   withConclusive,
 } from "./method.ts";
 import { fencedBy, unprotected } from "../base/requests/effects.ts";
-
-const TRANSACTIONS = { since: TRANSACTIONS_LEVEL, act: "use transactions" } as const;
 
 /** The producer id and epoch, as in `transactions.ts`. */
 const producer = { producerId: t.whole, producerEpoch: t.whole } as const;
@@ -109,7 +107,6 @@ export const beginProducerMethod = withConclusive(
       former: t.nullable(identity),
     },
     identity,
-    TRANSACTIONS,
   ),
 );
 
@@ -129,7 +126,6 @@ export const addParticipantsMethod = withConclusive(
       groups: t.list(t.name),
     }),
     ticketResponse({}),
-    TRANSACTIONS,
   ),
 );
 
@@ -153,7 +149,6 @@ export const endTransactionMethod = method(
     renew: t.flag,
   }),
   ticketResponse(producer),
-  TRANSACTIONS,
 );
 
 const transactionalOffset = t.record({
@@ -200,7 +195,6 @@ export const transactionOffsetsMethod = withConclusive(
        */
       errors: t.list(t.packed),
     }),
-    TRANSACTIONS,
   ),
 );
 export type TransactionOffsetsRequest = RequestOf<typeof transactionOffsetsMethod>;
@@ -231,6 +225,5 @@ export const transactionalIdsMethod = readMethod(
       partitions: t.list(t.record({ topic: t.name, partition: t.whole })),
     })),
   }),
-  TRANSACTIONS,
 );
 export type TransactionalId = ResponseOf<typeof transactionalIdsMethod>["ids"][number];

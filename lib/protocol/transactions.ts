@@ -5,12 +5,10 @@
  */
 
 import * as t from "../base/encoding/codec.ts";
-import { REPEATED_CHECKS_LEVEL, TRANSACTIONS_LEVEL } from "../base/stored_levels.ts";
+import { REPEATED_CHECKS_LEVEL } from "../base/stored_levels.ts";
 import { partitionRef } from "./coordinators.ts";
 import { method, partitionFields, readMethod } from "./method.ts";
 import { fencedBy } from "../base/requests/effects.ts";
-
-const TRANSACTIONS = { since: TRANSACTIONS_LEVEL, act: "use transactions" } as const;
 
 /** A producer id and its epoch. For the same id, a higher epoch fences a lower one. */
 export const producer = {
@@ -39,7 +37,6 @@ export const closeTransactionsMethod = method(
   fencedBy("the producer's epoch"),
   { ...partitionFields, ended: t.list(ended) },
   {},
-  TRANSACTIONS,
 );
 
 /**
@@ -65,5 +62,4 @@ export const verifyParticipantMethod = readMethod(
      */
     owner: t.since(REPEATED_CHECKS_LEVEL, t.nullable(t.text), null),
   },
-  TRANSACTIONS,
 );

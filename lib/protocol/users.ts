@@ -3,12 +3,7 @@
  */
 
 import * as t from "../base/encoding/codec.ts";
-import {
-  CLOSED_CLUSTERS_LEVEL,
-  INSPECT_PERMISSION_LEVEL,
-  SQS_LEVEL,
-} from "../base/stored_levels.ts";
-import type { Packable } from "../base/encoding/msgpack.ts";
+import { CLOSED_CLUSTERS_LEVEL, INSPECT_PERMISSION_LEVEL } from "../base/stored_levels.ts";
 import { queryMethod } from "./metadata.ts";
 import { changed, commandMethod, method, readMethod } from "./method.ts";
 import { harmlessBecause, MANAGERS_CHANGE, unprotected } from "../base/requests/effects.ts";
@@ -26,22 +21,12 @@ export function isInspectGrant({ right }: { readonly right: Permission }): boole
   return right === "inspect";
 }
 
-/** Returns whether servers and clients of a feature level know the permission of a grant. */
-export function isKnownAt(level: number, { right }: { readonly right: Permission }): boolean {
-  return right !== "inspect" || level >= INSPECT_PERMISSION_LEVEL;
-}
-
 const anyPermission = t.word(...permissions);
 const firstPermissions = t.word<Permission>("produce", "consume", "admin");
 
-/** Below its feature level, `inspect` is refused exactly as earlier releases refuse it. */
+/** A stored command from below its feature level was refused if it had `inspect`, and must be again. */
 const permission: t.Codec<Permission> = {
-  encode(right, level = Infinity, onOmitted) {
-    if (!isKnownAt(level, { right })) {
-      onOmitted?.("the inspect permission", INSPECT_PERMISSION_LEVEL);
-    }
-    return right;
-  },
+  encode: anyPermission.encode,
   decode: (packed, valueName, level = Infinity) =>
     (level >= INSPECT_PERMISSION_LEVEL ? anyPermission : firstPermissions).decode(
       packed,
@@ -57,16 +42,7 @@ export const grant = t.record({
 });
 export type Grant = t.Decoded<typeof grant>;
 
-const anyGrants = t.list(grant);
-
-/** A list of grants. It omits those that its reader could not decode, which is safe because no grant denies. */
-const grants: t.Codec<readonly Grant[]> = {
-  encode(values, level = Infinity, onOmitted) {
-    const packed = anyGrants.encode(values, level, onOmitted) as readonly Packable[];
-    return packed.filter((_, at) => isKnownAt(level, values[at]));
-  },
-  decode: anyGrants.decode,
-};
+const grants = t.list(grant);
 
 /** The beginning of a grant's `topics` that names keys of the store, such as `kv:app/*`. */
 export const KEY_GRANT_PREFIX = "kv:";
@@ -147,16 +123,10 @@ export const whoamiMethod = queryMethod("manager.whoami", {
 /** Returns the secret key with which a user signs SQS requests. It is derived and never stored. */
 export const userKeyMethod = readMethod("manager.user_key", { user: t.text }, {
   secretKey: t.text,
-}, { since: SQS_LEVEL, act: "derive a key for SQS clients" });
-
-/**
- * Returns the key from which the leading manager derives the secret keys of users. Only servers may
- * call it, and a manager of an earlier release answers `unknown_method`.
- */
-export const signingKeyMethod = readMethod("manager.signing_key", {}, { key: t.binary }, {
-  since: SQS_LEVEL,
-  act: "derive a key for SQS clients",
 });
+
+/** Returns the key from which the leading manager derives users' secret keys. Only servers may call it. */
+export const signingKeyMethod = readMethod("manager.signing_key", {}, { key: t.binary });
 
 /** Returns all users with their password verifiers, for brokers and backups. */
 export const userDirectoryMethod = readMethod("manager.user_directory", {
@@ -182,7 +152,7 @@ const userOffer = {
 
 /**
  * Passes a broker's users to a server that may be cut off from the managers' leader. The response
- * has the receiver's version. They store nothing replicated, and so need no feature level.
+ * has the receiver's version.
  */
 export const offerUsersToBrokerMethod = method(
   "broker.offer_users",

@@ -5,13 +5,11 @@
 
 import { textOf } from "../../lib/base/encoding/bytes.ts";
 import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
-import { THIRD_LEVEL } from "../../lib/base/stored_levels.ts";
 import { Client } from "../../lib/client/client.ts";
 import * as protocol from "../../lib/protocol/mod.ts";
 import { backUp, type BackupOptions } from "../../lib/cli/backup/backup.ts";
 import { BackupWriter } from "../../lib/cli/backup/backup_file.ts";
 import { BACKUP_LIMITS, type BackupLimits } from "../../lib/cli/backup/backup_source.ts";
-import { restoreDirectly } from "../../lib/cli/backup/compat/restore_direct.ts";
 import {
   checkRestorable,
   checkSummary,
@@ -245,11 +243,7 @@ export class World {
   /** Starts a new cluster and restores a file into it. */
   static async restored(file: string, level = HIGHEST_LEVEL): Promise<World> {
     const world = await World.start(99, {}, level);
-    await world.settle(
-      level < THIRD_LEVEL
-        ? restoreDirectly(world.client, checkRestorable(file), level, { add: () => {} })
-        : world.startRestore(file).done,
-    );
+    await world.settle(world.startRestore(file).done);
     return world;
   }
 

@@ -1,5 +1,5 @@
 /**
- * This module reads the state of all work groups, for a backup at feature level 3. The state is
+ * This module reads the state of all work groups, for a backup. The state is
  * read in *pages*, each of which holds as many job states as fit in one response.
  */
 

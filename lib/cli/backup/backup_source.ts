@@ -1,6 +1,4 @@
-/**
- * This module defines the interface through which a backup reads a cluster, at any feature level.
- */
+/** This module defines the interface through which a backup reads a cluster. */
 
 import { toTrilogError } from "../../base/errors.ts";
 import type { Client } from "../../client/client.ts";
@@ -81,7 +79,7 @@ export interface BackupSource {
   /** The large values of those records, and a function that writes their `value` parts. */
   readonly values?: { readonly saved: readonly SavedValue[]; copy(): Promise<void> } | undefined;
   /** Writes the `batch` and `partition` parts of a topic. */
-  copyTopic(topic: TopicMetadata, isCompacted: boolean): Promise<void>;
+  copyTopic(topic: TopicMetadata): Promise<void>;
 }
 
 /** Returns the result of a request, or null if its topic or group was deleted. */

@@ -28,7 +28,7 @@ export class MessageCounts {
 
   add(batch: Uint8Array, { baseOffset, offsets, count }: BatchHeader): void {
     if (baseOffset < this.to) {
-      // Earlier releases copied some messages twice.
+      // The files of the first releases hold some messages twice.
       const rest = clipBatch(batch, this.to);
       return rest === null ? undefined : this.add(rest, readBatchHeader(rest));
     }

@@ -79,11 +79,6 @@ export interface BackupSummary extends RestoreScope {
   readonly origins: readonly PartOf<"origin">[];
   /** The settings and the topics of each work group, by name. */
   readonly groups: ReadonlyMap<string, SavedGroup>;
-  /**
-   * The largest number of job spans (ranges of consecutive jobs with the same state) that any work
-   * group has in one partition.
-   */
-  readonly maxSpans: number;
   readonly topicsWithoutMessages: ReadonlySet<string>;
   /** The partitions whose ages the file has, as `TOPIC/PARTITION`. */
   readonly partitionsWithAges: ReadonlySet<string>;
@@ -144,7 +139,6 @@ export class SummaryReader {
   readonly users: UserRecord[] = [];
   readonly offsets = new Map<string, { start: number; end: number }>();
   readonly origins: PartOf<"origin">[] = [];
-  maxSpans = 0;
   private readonly topicsWithoutMessages = new Set<string>();
   private readonly partitionsWithAges = new Set<string>();
   private messages = 0;
@@ -153,7 +147,7 @@ export class SummaryReader {
   private readonly idEnds = new Map<string, number>();
   readonly groups = new Map<string, SavedGroup>();
   /** The work group and partition of the last page of jobs, and where that page ended. */
-  private jobs = { key: "", end: 0, spans: 0 };
+  private jobs = { key: "", end: 0 };
   private readonly groupsWithSteps = new Set<string>();
   /** The partitions that have job states, and the pages of steps, each with its group. */
   private readonly sharePartitions = new Set<string>();
@@ -166,7 +160,7 @@ export class SummaryReader {
   }
 
   summary(): BackupSummary {
-    const { file, cluster, store, users, offsets, origins, groups, maxSpans } = this;
+    const { file, cluster, store, users, offsets, origins, groups } = this;
     if (cluster === null) throwCorrupt(file, "it has no cluster header");
     const { topicsWithoutMessages, partitionsWithAges } = this;
     const [messagesByTopic, overtaken] = [new Map<string, number>(), new Set<string>()];
@@ -192,15 +186,9 @@ export class SummaryReader {
       offsets,
       origins,
       groups,
-      maxSpans,
       topicsWithoutMessages,
       partitionsWithAges,
     };
-  }
-
-  /** Returns whether a partition starts behind some of its batches, which a restore discards. */
-  hasExpiredBatches(part: PartOf<"partition">): boolean {
-    return part.startOffset > (this.counts.get(partitionLabel(part))?.counts.from ?? Infinity);
   }
 
   addPart(part: Part): void {
@@ -333,7 +321,7 @@ export class SummaryReader {
 
   private addJobs(part: PartOf<"work_lane" | "work_page">): void {
     const key = `${part.group} ${partitionLabel(part)}`;
-    const previousPage = part.kind === "work_page" ? this.jobs : { key, end: part.first, spans: 0 };
+    const previousPage = part.kind === "work_page" ? this.jobs : { key, end: part.first };
     const end = endOfSavedSharePartition(part);
     const isContiguous = previousPage.key === key && previousPage.end === part.first;
     if (!this.groups.has(part.group) || !isContiguous || !Number.isSafeInteger(end)) {
@@ -342,8 +330,7 @@ export class SummaryReader {
         `the jobs of group ${part.group} in ${partitionLabel(part)} are inconsistent`,
       );
     }
-    this.jobs = { key, end, spans: previousPage.spans + part.jobs.length };
-    this.maxSpans = Math.max(this.maxSpans, this.jobs.spans);
+    this.jobs = { key, end };
     this.groups.get(part.group)!.topics.add(part.topic);
     this.sharePartitions.add(key);
   }

@@ -12,7 +12,7 @@ import { levelMethod } from "../../manager/cluster_level.ts";
 import type { Invocation } from "../../terminal/command.ts";
 import { printResult } from "../../terminal/terminal.ts";
 import { roundedDuration } from "../../base/text/units.ts";
-import { type ManagerCall, rethrowAsUnsupported } from "../shared/managers_client.ts";
+import type { ManagerCall } from "../shared/managers_client.ts";
 
 const DEADLINE_MS = 4_000;
 
@@ -21,9 +21,7 @@ export async function showLevel(
   callManager: ManagerCall,
 ): Promise<void> {
   const request = { raise: flags.raise, deadlineMs: DEADLINE_MS };
-  const state = await callManager(levelMethod, request, DEADLINE_MS, DEADLINE_MS).catch(
-    rethrowAsUnsupported,
-  );
+  const state = await callManager(levelMethod, request, DEADLINE_MS, DEADLINE_MS);
   await printResult(output, state, levelText(state));
 }
 

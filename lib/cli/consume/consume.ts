@@ -67,7 +67,6 @@ export const consumeFlags = {
     help: `what to do if retention has already deleted the next message: "fail" exits with an ` +
       `error, "earliest" continues at the oldest stored message, and "latest" skips to ` +
       "the end",
-    former: { name: "onOutOfRange", words: { error: "fail" } },
   },
   max: {
     type: "integer",

@@ -91,8 +91,8 @@ export function clientCredential(flags: SecretFlags): Credential {
 }
 
 /**
- * Returns the token in `--token-file`, or "" if the flag is absent. The whole file is the token,
- * because older releases read it that way. Throws `usage`.
+ * Returns the token in `--token-file`, or "" if the flag is absent. The whole file is the token.
+ * Throws `usage`.
  */
 export function readToken(flags: SecretFlags): string {
   const { tokenFile } = flags;

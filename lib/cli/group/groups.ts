@@ -55,7 +55,7 @@ import { deletionCommand, withClient } from "../shared/queue_client.ts";
 import { withQueueClient } from "../shared/queue_refusals.ts";
 import { ago } from "../shared/cluster_view.ts";
 import { cleanedUpWarning } from "../../client/jobs/cleaned_up_jobs.ts";
-import { versionSummaryOf } from "./version_view.ts";
+import { readVersions } from "../../client/jobs/version_summary.ts";
 import { deadLines, jobCountFields, workLines } from "./work_view.ts";
 import { argumentWord, flagWord } from "../../base/text/shell_words.ts";
 import { isValidName } from "../../base/limits.ts";
@@ -103,7 +103,7 @@ export function describeGroup(
         ? []
         : await deadLetterLagOf(client, workGroup.group, REQUEST_TIMEOUT_MS);
       const versions = workGroup.settings.workflow
-        ? await versionSummaryOf(client, workGroup.group)
+        ? await readVersions(client, workGroup.group)
         : null;
       const object = {
         ...workGroup,
@@ -112,7 +112,7 @@ export function describeGroup(
         ...counts && jobCountFields(workGroup, counts),
         ...versions && { jobVersions: versions },
       };
-      const lines = workLines(workGroup, ageMs, counts, letters ?? [], versions);
+      const lines = workLines(workGroup, ageMs, counts, letters, versions);
       await printResult(output, object, lines);
       return 0;
     }

@@ -30,8 +30,8 @@ import { versionLines } from "./version_view.ts";
 /**
  * Returns the description of a work group. A job is *open* until it is finished or dead. `ageMs` is
  * the age of the oldest open job, or null if no job is open. In a `DescribedWork`, `lanes` lists
- * the group's state in each partition, and `taken` counts the running jobs. `counts` is null below
- * feature level 3.
+ * the group's state in each partition, and `taken` counts the running jobs. `counts` is null if the
+ * group was created after they were requested.
  */
 export function workLines(
   { group, settings, lanes: sharePartitions, workers }: DescribedWork,
@@ -70,7 +70,7 @@ export function workLines(
   ];
 }
 
-/** Returns the fields that `trilog group describe --json` has from feature level 3 on. */
+/** Returns the fields of `trilog group describe --json` that count jobs. */
 export function jobCountFields(
   { settings }: DescribedWork,
   { counts, partitions }: GroupJobCounts,

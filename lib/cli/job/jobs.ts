@@ -222,7 +222,7 @@ async function printJob(
   );
 }
 
-/** Returns null if the job does not exist, or if the cluster cannot keep results. */
+/** Returns null if the job does not exist. */
 async function statusOf(
   client: Client,
   group: string,
@@ -231,7 +231,7 @@ async function statusOf(
   try {
     return (await client.jobs(group).statusReader(job).read()).job;
   } catch (thrown) {
-    if (["no_such_job", "unsupported_version"].includes(toTrilogError(thrown).code)) return null;
+    if (toTrilogError(thrown).code === "no_such_job") return null;
     throw thrown;
   }
 }

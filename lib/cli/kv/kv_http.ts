@@ -35,8 +35,8 @@ export function kvRoutes(node: Node, options: NodeOptions): Route[] {
 }
 
 /**
- * Returns whether HTTP would give the store to machines that cannot use it otherwise. In earlier
- * releases `--http` served only a read-only page, which an operator may have opened to everyone.
+ * Returns whether HTTP would give the store to machines that cannot use it otherwise. An
+ * operator may have opened `--http` to everyone for the sake of its read-only page.
  */
 export function widensAccess(
   { http, listen, openToClients }: Pick<NodeOptions, "http" | "listen" | "openToClients">,

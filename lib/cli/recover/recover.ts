@@ -4,8 +4,7 @@
  */
 
 import { kvApp } from "../../apps/kv/application.ts";
-import { levelOf } from "../../base/levels.ts";
-import { CONDITIONAL_WRITES_LEVEL } from "../../base/stored_levels.ts";
+import { hasSkip } from "./migrations/old_stores.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
 import { OLD_MANAGER_REMEDY } from "../../monitor/explain/remedies/former_servers.ts";
@@ -84,17 +83,12 @@ export async function recoverDirectory(
 function skipCommand(node: StoredNode): Uint8Array | null {
   const { group } = node.group;
   if (group === MANAGERS_GROUP) return encodeCommand(skipVersions, { purposes: counterNames });
-  if (group !== STORE_GROUP || !hasSkip(node)) return null;
+  if (group !== STORE_GROUP || !hasSkip(node.log.membership)) return null;
   return kvApp.encodeCommand({ op: "skip", timeMs: Math.floor(systemClock.wallMs()) });
 }
 
-/** Whether the store's feature level has the `skip` command, and with it fencing tokens. */
-function hasSkip({ log }: StoredNode): boolean {
-  return levelOf(log.membership) >= CONDITIONAL_WRITES_LEVEL;
-}
-
 function revisionsLine(node: StoredNode): string {
-  return hasSkip(node)
+  return hasSkip(node.log.membership)
     ? "revisions continue from the current time in microseconds, and all fencing tokens are void"
     : "the revisions of lost changes will be used again, because the feature level is below 3";
 }

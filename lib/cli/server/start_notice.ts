@@ -70,23 +70,33 @@ function pageLines({ program, id }: NodePlan, { http }: StartState): string[] {
   ];
 }
 
-function waitingLines(plan: NodePlan, { isMember, running }: StartState, rawFlags: RawFlags) {
-  const { program, id, peers, isDefault } = plan;
-  const isBroker = program === "broker";
-  if (isBroker && !isDefault.peers) {
-    const addresses = peers.map(({ address }) => address).join();
-    return running.length > 0 ? [] : [`${id} waits for the managers at ${addresses}`];
-  }
+/** Returns the members that are not running, and how many of them the cluster needs. */
+function shortfallOf(
+  { program, id, peers }: NodePlan,
+  { isMember, running }: StartState,
+): { readonly missing: string[]; readonly needed: number } {
   // A running cluster may have other members than the peers, as with `trilog up --managers 1`.
   const members = running.find(({ memberNames }) => memberNames.length > 0)?.memberNames ??
     peers.map(({ name }) => name);
   const missing = peers.filter(({ name, address }) =>
-    (name !== id || isBroker) && members.includes(name) &&
+    (name !== id || program === "broker") && members.includes(name) &&
     !running.some((peer) => peer.address === address)
   ).map(({ name }) => name);
   // A new cluster needs all its members, and an existing one a majority.
   const exists = isMember || running.some(({ cluster }) => cluster !== null);
   const needed = missing.length - (exists ? Math.floor((members.length - 1) / 2) : 0);
+  return { missing, needed };
+}
+
+function waitingLines(plan: NodePlan, state: StartState, rawFlags: RawFlags): string[] {
+  const { program, id, peers, isDefault } = plan;
+  const { isMember, running } = state;
+  const isBroker = program === "broker";
+  if (isBroker && !isDefault.peers) {
+    const addresses = peers.map(({ address }) => address).join();
+    return running.length > 0 ? [] : [`${id} waits for the managers at ${addresses}`];
+  }
+  const { missing, needed } = shortfallOf(plan, state);
   if (needed <= 0) return [];
   const awaited = `${needed < missing.length ? `${needed} of ` : ""}${listed(missing)}`;
   const shared = flagWords(rawFlags, MEMBER_FLAGS);

@@ -8,8 +8,3 @@ export function fallbackOn<T>(codes: readonly ErrorCode[], fallback: T): (thrown
     throw thrown;
   };
 }
-
-/** Returns a fallback for requests that the servers of earlier releases do not support. */
-export function ifUnsupported<T>(fallback: T): (thrown: unknown) => T {
-  return fallbackOn(["unsupported_version"], fallback);
-}

@@ -1,7 +1,6 @@
 /** This module warns that adding partitions to a topic weakens the deduplication of job ids. */
 
 import { toTrilogError } from "../../base/errors.ts";
-import { ifUnsupported } from "../shared/fallbacks.ts";
 import { ID_HASH_BYTES } from "../../partition/id_table.ts";
 import { findIdMethod } from "../../protocol/mod.ts";
 import type { QueueFlags } from "../../terminal/common_flags.ts";
@@ -30,7 +29,7 @@ export function jobIdWarning(
     const request = { idHash: new Uint8Array(ID_HASH_BYTES) };
     const hasIds = ({ partition }: { readonly partition: number }) =>
       client.partitionRequest(topic, partition, findIdMethod, request, { deadlineMs: REQUEST_MS })
-        .then(({ ids }) => ids > 0, ifUnsupported(false));
+        .then(({ ids }) => ids > 0);
     const results = await Promise.allSettled(partitions.slice(0, MAX_ASKED_PARTITIONS).map(hasIds));
     if (!results.some((result) => result.status === "fulfilled" && result.value)) {
       const failure = results.find((result) => result.status === "rejected");

@@ -125,7 +125,7 @@ export async function createTopic(
     name,
     partitions,
     settings,
-    options.length === 0 ? null : options,
+    options,
   );
   const isInherited = retentionTime === undefined && retentionMs > 0;
   const text = `created topic ${name} with ${counted(partitions, "partition")}` +

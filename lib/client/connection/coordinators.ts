@@ -48,8 +48,7 @@ export function callCoordinatorOf<Request extends PartitionRequest, Result>(
 
 /**
  * Sends a request to a coordinator partition. If the coordinator partitions do not exist, this
- * function first requests their creation on behalf of a consumer of `topics`. Rejects with
- * `unsupported_version` if the cluster's feature level is too low for coordinator partitions.
+ * function first requests their creation on behalf of a consumer of `topics`.
  */
 export async function callCoordinatorPartition<Request extends PartitionRequest, Result>(
   access: CoordinatorAccess,

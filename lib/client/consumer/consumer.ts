@@ -256,7 +256,7 @@ export class Consumer implements AsyncIterable<Message> {
    * `maximum`.
    */
   async nextBatch(maximum: number = Infinity): Promise<MessageBatch | null> {
-    if (maximum !== Infinity) integerOption("most", maximum, 1);
+    if (maximum !== Infinity) integerOption("maximum", maximum, 1);
     const batch = await this.takeNext(maximum);
     if (batch === null) return null;
     const { topic, partition, records } = batch;

@@ -18,8 +18,6 @@ import {
 } from "../../protocol/mod.ts";
 import type { PartitionRequests, RequestOptions } from "../connection/access.ts";
 
-const UNREPORTED_CODES = ["unsupported_version", "unknown_method", "not_authorized"];
-
 export class PartitionReads {
   /** `requestOptions` is called for each request and returns its options. */
   constructor(
@@ -48,12 +46,9 @@ export class PartitionReads {
       readBatchHeader(batch).compression === "zstd"
     );
     if (first < 0) return response;
-    // The batches before it are returned first, because an older broker cannot decompress it.
+    // The batches before it are returned first, because they need no second request.
     if (first > 0) return { ...response, batches: response.batches.slice(0, first) };
-    return await send(fetchWithoutZstdMethod).catch((thrown) => {
-      if (toTrilogError(thrown).code === "unknown_method") return response;
-      throw thrown;
-    });
+    return await send(fetchWithoutZstdMethod);
   }
 
   /**
@@ -75,7 +70,7 @@ export class PartitionReads {
 
   /**
    * Returns the ranges that were lost in unclean recoveries, in ascending order. The list is empty
-   * if the broker is too old to report them, or if the caller may not ask.
+   * if the caller may not ask.
    */
   async lostRanges(): Promise<readonly LostRange[]> {
     const { client, partitionRef: { topic, partition }, requestOptions } = this;
@@ -84,7 +79,7 @@ export class PartitionReads {
       return (await client.partitionRequest(topic, partition, lostOffsetsMethod, {}, options))
         .ranges;
     } catch (thrown) {
-      if (!UNREPORTED_CODES.includes(toTrilogError(thrown).code)) throw thrown;
+      if (toTrilogError(thrown).code !== "not_authorized") throw thrown;
       return [];
     }
   }

@@ -79,7 +79,6 @@ export interface JobDetails {
   readonly readyAtMs: number | null;
   /**
    * The time at which a running job's worker received it. A failover of the coordinator resets it.
-   * It needs feature level 7.
    */
   readonly startedAtMs?: number;
   /** The time at which a dead job died. */
@@ -167,7 +166,7 @@ export interface JobRetryOptions {
   readonly includeMissingErrors?: boolean | undefined;
   /**
    * Whether a retry leaves out the dead children whose parents already know that they failed, and may
-   * have compensated for them. It defaults to false. In a queue with steps, it needs feature level 7.
+   * have compensated for them. It defaults to false.
    */
   readonly skipReported?: boolean | undefined;
   /**

@@ -41,7 +41,7 @@ export interface QueueOptions<
   /**
    * The version of a workflow's code, from 1. Raise it whenever a release adds, removes, renames or
    * reorders steps or waits, and keep the old path for jobs with a lower `job.version`. A worker
-   * receives no job in which a higher version has done anything new. It needs feature level 8.
+   * receives no job in which a higher version has done anything new.
    */
   readonly version?: number | undefined;
   /** The number of partitions if the topic is created. Defaults to 1, which serves any number of workers. */

@@ -37,7 +37,7 @@ const OPTION_NAMES = [
   "stopOnSignal",
   "abortWhenCutOff",
 ];
-/** The settings that a worker's first request carries, which works at every feature level. */
+/** The settings that a worker's first request carries. */
 const WORK_SETTINGS = ["retries", "backoffMs", "longestBackoffMs", "leaseMs", "ordered"] as const;
 
 /** All workers of one declared queue print each warning once. */

@@ -179,7 +179,7 @@ function requireRecentRead(ageMs: number): void {
 /** Whether a job is unknown, or can never be looked up by this relay. */
 function isFinalLookupError(thrown: unknown): boolean {
   const { code } = asError(thrown) as TrilogError;
-  return ["no_such_job", "no_such_group", "not_authorized", "unsupported_version"].includes(code);
+  return ["no_such_job", "no_such_group", "not_authorized"].includes(code);
 }
 
 function jobIdOf(row: OutboxRow): string {

@@ -54,7 +54,7 @@ export async function describeForRerun(
 
 /**
  * Returns whether a job is a dead child whose parent has been told of its death. The headers decide
- * for a job that has left the list of dead jobs, and for a server of an earlier release.
+ * for a job that has left the list of dead jobs.
  */
 export function isReportedChild(
   { state, queue, headers, deathStamp, isReported }: SearchedJob,

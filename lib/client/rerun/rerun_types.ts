@@ -13,7 +13,7 @@ export interface RerunOptions {
   /**
    * Whether a dead original is cancelled even if it has a parent, children or signals, as it always is
    * in a workflow. Its children are then cancelled, and the rerun gets its unconsumed signals. It
-   * defaults to false, and needs feature level 7.
+   * defaults to false.
    */
   readonly cancelOriginals?: boolean | undefined;
   /**
@@ -62,7 +62,7 @@ export interface LeftOutJobs {
  * - `signals` means that it has signals that it has not consumed.
  * - `dead_letter` means that its dead letter has not been written yet.
  * - `changed` means that it was retried meanwhile, or that the rerun may be that of another job.
- * - `old_server` means that its server does not support feature level 6.
+ * - `old_server` is never reported, and remains for programs that name it.
  */
 export type StillDeadReason =
   | "parent"

@@ -24,16 +24,16 @@ export interface JobSearchFilter {
   readonly text?: string | undefined;
   /**
    * Whether `text` ignores the white space around JSON's punctuation, so that `"order":42` finds
-   * `"order": 42`. The default is false. Servers before 0.7.0 always compare the spacing.
+   * `"order": 42`. The default is false.
    */
   readonly ignoreSpacing?: boolean | undefined;
   /** The earliest {@link FoundJob.timeMs}, as a date or in milliseconds since the Unix epoch. */
   readonly since?: Date | number | undefined;
   /** The latest {@link FoundJob.timeMs}, as a date or in milliseconds since the Unix epoch. */
   readonly until?: Date | number | undefined;
-  /** The earliest time at which the job finished or died. Servers before 0.7.0 refuse it. */
+  /** The earliest time at which the job finished or died. */
   readonly endedSince?: Date | number | undefined;
-  /** The latest time at which the job finished or died. Servers before 0.7.0 refuse it. */
+  /** The latest time at which the job finished or died. */
   readonly endedUntil?: Date | number | undefined;
 }
 

@@ -214,7 +214,7 @@ export class StoreRequests implements KeyValueStore {
   }
 }
 
-/** A write without conditions uses the commands that nodes of all releases know. */
+/** A write without conditions uses the shorter commands `set` and `delete`. */
 function isUnconditional({ ifRevision, fenceKey }: WriteConditions): boolean {
   return ifRevision === null && fenceKey === null;
 }

@@ -7,7 +7,6 @@ import type { Clock } from "../../base/time/clock.ts";
 import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import { errorReason } from "../../base/async/failures.ts";
 import { HOW_TO_RAISE_LEVEL } from "../../base/levels.ts";
-import { CONDITIONAL_WRITES_LEVEL } from "../../base/stored_levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import { MAX_OVERDUE_MS, Retry, withTimeout } from "../../base/async/retry.ts";
@@ -202,8 +201,7 @@ const REFUSALS: Partial<Record<ErrorCode, string>> = {
     `${formatSize(limits.watchedBytes)}, and none from before a restore or a recovery. List the ` +
     "keys and watch again",
   storage_full: "the store is full. Delete keys or write smaller values",
-  unsupported_version: "the nodes do not support this request. Conditional writes and locks " +
-    `need feature level ${CONDITIONAL_WRITES_LEVEL}. ${HOW_TO_RAISE_LEVEL}`,
+  unsupported_version: `the nodes do not support this request. ${HOW_TO_RAISE_LEVEL}`,
 };
 
 /** Returns a response of the given kind, and throws the store's refusal otherwise. */

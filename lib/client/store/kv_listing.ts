@@ -1,7 +1,6 @@
 /**
  * This module lists keys as of one revision, although a response holds only about 1 MiB and the
  * store keeps no earlier states. It reads the pages, and applies the changes that happened meanwhile.
- * It needs only the queries that the stores of feature level 3 know.
  */
 
 import { charactersOf } from "../../base/encoding/bytes.ts";

@@ -24,7 +24,7 @@ import type { Client } from "../client.ts";
 const REQUEST_MS = 30_000;
 const REQUEST_OPTIONS = { deadlineMs: REQUEST_MS };
 
-/** Returns whether a cluster of feature level 3 has created its store. */
+/** Returns whether a cluster has created its store. */
 export async function hasStore(client: Client, deadlineMs = REQUEST_MS): Promise<boolean> {
   const request = { topics: [COORDINATOR_TOPIC], consistency: "linearizable" } as const;
   const { topics } = await client.managers.request(metadataMethod, request, deadlineMs);

@@ -59,7 +59,7 @@ export class Worker implements AsyncIterable<Job> {
    */
   async nextBatch(maximum: number): Promise<Job[]> {
     try {
-      return await this.prefetcher.next(integerOption("most", maximum, 1));
+      return await this.prefetcher.next(integerOption("maximum", maximum, 1));
     } catch (thrown) {
       return await this.followRestore(thrown) ? await this.nextBatch(maximum) : [];
     }

@@ -9,7 +9,6 @@ import { awaitingRepair, PermanentError } from "../workers/job_errors.ts";
 import type { StepCall, StepHost } from "./step_host.ts";
 import { MAX_STEP_VALUE_BYTES } from "../../protocol/jobs/job_versions.ts";
 import { MAX_LARGE_VALUE_BYTES } from "../../protocol/jobs/large_values.ts";
-import { LARGE_VALUES_LEVEL } from "../../base/stored_levels.ts";
 
 export type Call = Partial<StepCall> & Pick<StepCall, "kind" | "name">;
 
@@ -67,20 +66,10 @@ export function storable(host: StepHost, value: unknown, owner: string): string 
 
 /** Like {@link storable}, for the value of a step, which may be larger. */
 export function storableResult(host: StepHost, value: unknown, owner: string): string | null {
-  const { storesLargeValues = true, values } = host;
   try {
-    return jsonOf(
-      value,
-      owner,
-      storesLargeValues ? MAX_LARGE_VALUE_BYTES : MAX_STEP_VALUE_BYTES,
-      values,
-    );
+    return jsonOf(value, owner, MAX_LARGE_VALUE_BYTES, host.values);
   } catch (thrown) {
-    const { code, message } = toTrilogError(thrown);
-    const advice =
-      `. From feature level ${LARGE_VALUES_LEVEL} on, the limit is ${MAX_LARGE_VALUE_BYTES} bytes`;
-    const isOfLevel = !storesLargeValues && code === "value_too_large";
-    throw fatal(host, isOfLevel ? message + advice : message);
+    throw fatal(host, toTrilogError(thrown).message);
   }
 }
 

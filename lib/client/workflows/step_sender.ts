@@ -40,8 +40,6 @@ export const FENCED: StepResponse = {
 export class StepSender {
   private pending: PendingStep[] = [];
   private isSending = false;
-  /** Whether a server has accepted that option, so that such waits can share a request. */
-  private knowsRefuseLate = false;
 
   constructor(private readonly access: PartitionRequests, private readonly group: string) {}
 
@@ -53,17 +51,13 @@ export class StepSender {
   }
 
   private enqueue(step: PendingStep): void {
-    const { kind, sendsWithSave, refuseLate } = step.request;
     // The check of children needs other servers, and must not delay the steps of other jobs.
-    // Nor must they share the refusal of an older server, which later options get.
-    const isAlone = kind === "children" || sendsWithSave || (refuseLate && !this.knowsRefuseLate);
-    if (isAlone) return void this.sendAll([step]);
+    if (step.request.kind === "children") return void this.sendAll([step]);
     this.pending.push(step);
     this.schedule();
   }
 
   private receive(step: PendingStep, response: StepResponse): void {
-    if (step.request.refuseLate && response.status === "suspended") this.knowsRefuseLate = true;
     if (!TRANSIENT_CODES.has(response.error?.code)) step.resolve(response);
     else this.access.clock.after(RETRY_DELAY_MS, () => this.enqueue(step));
   }

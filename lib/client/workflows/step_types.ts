@@ -76,7 +76,6 @@ export interface SignalOptions {
   /**
    * With an id, such as that of a webhook, the signal queues behind those of its name. A job
    * remembers its last 1,000 ids, and a signal with the same name and id succeeds without an effect.
-   * It needs feature level 8.
    */
   readonly id?: string | undefined;
 }
@@ -126,7 +125,7 @@ export interface WaitForOptions {
   /**
    * Whether the job refuses these signals with `job_finished` once the wait has timed out, so that
    * none is accepted and then never consumed. A later wait for them, or a restart, accepts them
-   * again. It needs feature level 9.
+   * again.
    */
   readonly refuseLate?: boolean | undefined;
 }
@@ -140,8 +139,7 @@ export interface ChildrenOptions {
   readonly timeoutMs?: number | undefined;
   /**
    * Whether the parent goes on waiting while a child is dead, so that retrying the child continues
-   * it. The child ends when it is done, is cancelled or leaves the list of dead jobs. It needs
-   * feature level 6. By default, a workflow waits unless the child has thrown a `PermanentError`,
+   * it. The child ends when it is done, is cancelled or leaves the list of dead jobs. By default, a workflow waits unless the child has thrown a `PermanentError`,
    * and a plain queue does not wait.
    */
   readonly repairable?: boolean | undefined;
@@ -171,7 +169,7 @@ export interface MessageToSend<Topic extends Destination = string> extends SendO
 
 /** The options of `job.save`. */
 export interface SaveOptions<Topic extends Destination = string> {
-  /** The messages to send exactly once, if this value is stored. They need feature level 5. */
+  /** The messages to send exactly once, if this value is stored. */
   readonly messages?: readonly MessageToSend<Topic>[] | undefined;
 }
 

@@ -5,8 +5,6 @@
 
 import { releaseBuffer } from "../../base/encoding/buffer_pool.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { HIGHEST_LEVEL } from "../../base/levels.ts";
-import { FIRST_LEVEL } from "../../base/stored_levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { ClientOrigin } from "../../consensus/net/addresses/client_origin.ts";
 import { CLUSTER } from "../../protocol/access/access.ts";
@@ -15,7 +13,7 @@ import type { AnyApi } from "./wire/api.ts";
 import type { RecentMap } from "../../base/collections/lru.ts";
 import type { AbortMarkers } from "./fetch/abort_markers.ts";
 import { kafkaError, KafkaRefusal } from "./wire/error_codes.ts";
-import { featuresAt } from "./cluster/features.ts";
+import { FEATURE_FIELDS } from "./cluster/features.ts";
 import {
   apiNameOf,
   isSupported,
@@ -158,14 +156,11 @@ export class Dispatcher {
   private readonly handlers: { readonly [Name in ApiName]?: Handler<Name> };
 
   /**
-   * `level` returns the cluster's feature level and defaults to the highest one that this build
-   * supports. The offered API versions depend on this level, so that every broker offers the same
-   * versions. `isMisrouted` returns whether the client meant to connect to a different broker and
-   * must therefore bootstrap again.
+   * `isMisrouted` returns whether the client meant to connect to a different broker and must
+   * therefore bootstrap again.
    */
   constructor(
     handlers: Handlers,
-    private readonly level = () => HIGHEST_LEVEL,
     isMisrouted: (request: KafkaRequest<"ApiVersions">) => boolean = () => false,
     private readonly onRefused: (request: RefusedRequest) => void = () => {},
   ) {
@@ -226,16 +221,12 @@ export class Dispatcher {
 
   private apiVersions(errorCode: number): KafkaResponse<"ApiVersions"> {
     const names = Object.keys(this.handlers) as ApiName[];
-    const level = this.level();
-    const apiKeys = names.flatMap((name) => {
-      const { key, versions, atLevel1 }: AnyApi = apis[name];
-      const offered = level <= FIRST_LEVEL ? atLevel1 : versions;
-      if (offered === undefined) return [];
-      const [minVersion, maxVersion] = offered;
-      return [{ apiKey: key, minVersion, maxVersion }];
+    const apiKeys = names.map((name) => {
+      const { key, versions: [minVersion, maxVersion] }: AnyApi = apis[name];
+      return { apiKey: key, minVersion, maxVersion };
     });
     apiKeys.sort((left, right) => left.apiKey - right.apiKey);
-    return { ...featuresAt(level), errorCode, apiKeys };
+    return { ...FEATURE_FIELDS, errorCode, apiKeys };
   }
 }
 

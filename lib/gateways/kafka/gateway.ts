@@ -3,12 +3,8 @@
  * of each API, and sets up login and permissions for each connection.
  */
 
-import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { EMPTY_BYTES, utf8 } from "../../base/encoding/bytes.ts";
-import { TrilogError } from "../../base/errors.ts";
-import { HIGHEST_LEVEL } from "../../base/levels.ts";
 import { separateLine, type WaitForTurn } from "../../base/load/request_throttle.ts";
-import { withTimeout } from "../../base/async/retry.ts";
 import { parseAddress } from "../../consensus/net/addresses/address.ts";
 import {
   announcedAddress,
@@ -66,11 +62,6 @@ const THROTTLE_WAIT_MS = 20_000;
  * token as the password.
  */
 const TOKEN_USER = "token";
-/**
- * How long the first clients wait for the cluster's feature level. The wait is bounded because a
- * broker must be able to serve without the managers.
- */
-const FEATURE_LEVEL_WAIT_MS = 3_000;
 
 export const loginHandlers: Handlers = {
   SaslHandshake({ mechanism }, { version, peer: { login } }) {
@@ -94,7 +85,6 @@ export class KafkaGateway implements OtherProtocol {
   private tokenVerifiers: UserVerifiers | null = null;
   /** All connections of a gateway have the same throttle, and share this line before it. */
   private line: WaitForTurn | null = null;
-  private featureLevelWait: Promise<void> | null = null;
   private readonly saltOf: (name: string) => Uint8Array;
 
   constructor(private readonly host: KafkaHost) {
@@ -125,7 +115,6 @@ export class KafkaGateway implements OtherProtocol {
         ...aclHandlers(host, view),
         ...loginHandlers,
       }),
-      host.level,
       (request) => view.isMisrouted(request),
       (request) => refusedVersions.write(request),
     );
@@ -204,27 +193,8 @@ export class KafkaGateway implements OtherProtocol {
     const { throttle } = connection;
     const line = throttle && (this.line ??= separateLine(clock, throttle, THROTTLE_WAIT_MS));
     const waitForTurn = line && ((bytes: number) => line(bytes, connection.signal));
-    await this.whenLevelIsKnown();
     const { appends, isClusterClosed } = this.host;
     await new KafkaConnection({ ...options, waitForTurn, appends, isClusterClosed }).serve();
-  }
-
-  /**
-   * Waits until the feature level is known. A client requests the API versions only once per
-   * connection. Before the level is known, the response would list only the APIs of feature level
-   * 1, and the client could not use transactions.
-   */
-  private whenLevelIsKnown(): Promise<void> | null {
-    const { clock, level, levelReceived } = this.host;
-    if (levelReceived === undefined || level?.() === HIGHEST_LEVEL) return null;
-    const timeoutError = () =>
-      new TrilogError("unavailable", "Cannot determine the feature level: no manager responds");
-    return this.featureLevelWait ??= withTimeout(
-      clock,
-      FEATURE_LEVEL_WAIT_MS,
-      levelReceived,
-      timeoutError,
-    ).catch(ignoreBecause("the gateway works at the level that it knows"));
   }
 }
 

@@ -19,7 +19,8 @@ import { usableLoads } from "./topics.ts";
 /** It also ends all probations, so an operator who has repaired a server need not wait. */
 export const setLeaderRack = change({
   name: "cluster.set_leader_rack",
-  ...setLeaderRackMethod.later!,
+  since: LEADER_RACK_LEVEL,
+  act: "set the leader rack",
   audit: ({ rack }) => rack === null ? "clear the leader rack" : `set the leader rack to ${rack}`,
   fields: setLeaderRackMethod.fields,
   apply(state, { rack }) {

@@ -4,6 +4,7 @@
  * its own voters (`lib/consensus/node/voter_plan.ts`).
  */
 
+import { REPLICA_COUNT_LEVEL } from "../../base/stored_levels.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { setReplicaCountMethod } from "../../protocol/cluster/maintenance.ts";
@@ -13,7 +14,8 @@ import type { MetadataView } from "./state.ts";
 
 export const setReplicaCount = change({
   name: "cluster.set_replica_count",
-  ...setReplicaCountMethod.later!,
+  since: REPLICA_COUNT_LEVEL,
+  act: "set the number of replicas",
   audit: ({ count }) => `set the number of replicas to ${count}`,
   fields: setReplicaCountMethod.fields,
   apply(state, { count }) {

@@ -11,8 +11,7 @@ export interface JobTotals {
   readonly topic: string;
   readonly completed: number;
   readonly failedAttempts: number;
-  /** It is null if the coordinator is of an earlier release. */
-  readonly groupAgeMs: number | null;
+  readonly groupAgeMs: number;
 }
 
 /**
@@ -93,9 +92,7 @@ export class JobActivity {
     }
     // After a restart, a coordinator responds before it has loaded its groups, so an unseen one may be old.
     const isNew = before !== undefined ||
-      (groupAgeMs === null
-        ? this.completeMeasurements > 0
-        : groupAgeMs < Math.min(observedMs, MAX_NEW_AGE_MS));
+      groupAgeMs < Math.min(observedMs, MAX_NEW_AGE_MS);
     return isNew ? [completed, failedAttempts] : [0, 0];
   }
 }
@@ -105,7 +102,7 @@ function hasFallen(totals: JobTotals, before: JobTotals): boolean {
 }
 
 function mayBeRecreated({ groupAgeMs }: JobTotals, before: JobTotals): boolean {
-  return groupAgeMs === null || groupAgeMs < (before.groupAgeMs ?? Infinity);
+  return groupAgeMs < before.groupAgeMs;
 }
 
 function keyOf({ group, topic }: JobTotals): string {

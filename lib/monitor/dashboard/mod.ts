@@ -22,7 +22,7 @@ import { messagesRoute, searchRoute } from "./messages.ts";
 import { operationsRoute } from "./operations.ts";
 import { queueGroupLocator, raftRoute } from "./raft.ts";
 import { viewRoute } from "./route.ts";
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { toTrilogError } from "../../base/errors.ts";
 import { type DescribedWork, describeWork, oldestAtMs } from "../../client/jobs/work_groups.ts";
 import { limits } from "../../base/limits.ts";
 import { READ } from "../../base/requests/effects.ts";
@@ -104,16 +104,12 @@ function groupRoute(
 
 async function inspectedWork(
   client: Client,
-  { parameters, principal, from, may }: Exchange,
+  { parameters, principal, from }: Exchange,
 ): Promise<DescribedWork> {
   const group = parameters.text("group");
   const work = await describeWork(delegatedPartitions(client, principal, from), group);
   if (work === null) throw noSuchWorkGroup(group);
-  // The permission is checked here because a coordinator of an earlier release does not check it.
-  const forbiddenPartition = work.lanes.find(({ topic }) => !may("inspect", topic));
-  if (forbiddenPartition === undefined) return work;
-  const reason = `you lack the inspect or consume permission for ${forbiddenPartition.topic}`;
-  throw new TrilogError("not_authorized", `Cannot show work group ${group}: ${reason}`);
+  return work;
 }
 
 /**

@@ -7,7 +7,6 @@ import { BackgroundTasks } from "../../base/async/background_tasks.ts";
 import type { Clock } from "../../base/time/clock.ts";
 import type { Logger } from "../../base/logging/logger.ts";
 import { raftGroupName } from "../../broker/replicas/replica_manifest.ts";
-import { levelMethod } from "../../manager/cluster_level.ts";
 import type { Client } from "../../client/client.ts";
 import { workGroups } from "../../client/jobs/work_groups.ts";
 import type { JsonFields } from "../../gateways/http/message.ts";
@@ -90,7 +89,6 @@ export class Observer {
     string,
     string
   >();
-  private featureLevel: number | undefined;
   private historyReadMs = -Infinity;
   private readonly endOffsets = new Map<
     string,
@@ -132,7 +130,6 @@ export class Observer {
     return {
       evidence,
       atMs,
-      featureLevel: this.featureLevel,
       responsesMs: this.responsesMs,
       groups,
       work,
@@ -167,7 +164,6 @@ export class Observer {
       for (const [id, directory] of history.directories) this.directories.set(id, directory);
       for (const [id, http] of history.pages) this.pages.set(id, http);
       for (const [id, flags] of history.flags) this.flags.set(id, flags);
-      if (!stale) this.polls.start(() => this.pollLevel(), this);
     }
     this.stuck = stale ? new Map() : await readStuck(status, client.askServer.bind(client));
   }
@@ -183,13 +179,6 @@ export class Observer {
 
   private async pollWorkGroups(): Promise<void> {
     this.work = await workGroups(this.options.client);
-    this.hasUpdate = true;
-  }
-
-  private async pollLevel(): Promise<void> {
-    const request = { raise: false, deadlineMs: POLL_INTERVAL_MS };
-    const { managers } = this.options.client;
-    this.featureLevel = (await managers.request(levelMethod, request, POLL_INTERVAL_MS)).level;
     this.hasUpdate = true;
   }
 

@@ -42,10 +42,7 @@ export interface RecorderOptions {
   readonly logger: Logger;
   /** A client that reaches this manager and all servers. */
   readonly client: Pick<Client, "managers" | "askServer">;
-  /**
-   * Returns this manager's Raft term if it is the leader and the cluster's feature level allows
-   * storing the history. Otherwise it returns null.
-   */
+  /** Returns this manager's Raft term if it is the leader, and null otherwise. */
   readonly term: () => number | null;
   readonly status: () => Promise<ClusterStatus>;
   readonly store: (term: number, sample: string) => Promise<unknown>;

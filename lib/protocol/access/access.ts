@@ -159,7 +159,6 @@ export class Access implements UserDirectory {
     const operation = isClusterAdmin
       ? "administer the cluster"
       : sentence`${verbs[permission]} ${object}`;
-    // Below the feature level of `inspect`, only `consume` can be granted.
     const sufficient = permission === "inspect" ? "inspect or consume" : permission;
     this.refuse(principal, operation, `the ${sufficient} permission for ${topic}`);
   }

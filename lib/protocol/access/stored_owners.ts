@@ -1,9 +1,8 @@
 /**
  * This module compares users with the stored owners of transactional ids.
  *
- * From feature level 3 on, an owner is stored as `NAME:CREATION_TIME`, so that a new user does not
- * inherit the transactions of a removed user of the same name. At lower feature levels it is stored
- * as `NAME`.
+ * An owner is stored as `NAME:CREATION_TIME`, so that a new user does not inherit the transactions
+ * of a removed user of the same name. Data from below feature level 3 holds only `NAME`.
  */
 
 import type { UserRecord } from "../users.ts";

@@ -4,11 +4,8 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { BACKUP_ROUTINE_LEVEL } from "../../base/stored_levels.ts";
 import { changed, commandMethod, readMethod } from "../method.ts";
 import { MANAGERS_CHANGE } from "../../base/requests/effects.ts";
-
-const ROUTINE = { since: BACKUP_ROUTINE_LEVEL, act: "keep track of backups" } as const;
 
 const routineStatus = t.record({
   everyMs: t.whole,
@@ -24,7 +21,6 @@ export const backupRoutineMethod = readMethod(
   "manager.backup_routine",
   {},
   { routine: t.nullable(routineStatus) },
-  ROUTINE,
 );
 
 /** Sets the interval at which backups are expected. Null ends the routine. */
@@ -33,7 +29,6 @@ export const setBackupRoutineMethod = commandMethod(
   MANAGERS_CHANGE,
   { everyMs: t.nullable(t.whole) },
   changed,
-  ROUTINE,
 );
 
 /** Records that a routine backup begins now. It is refused if the cluster expects no backups. */
@@ -42,7 +37,6 @@ export const beginBackupMethod = commandMethod(
   MANAGERS_CHANGE,
   {},
   changed,
-  ROUTINE,
 );
 
 /** Records that the routine backup that began last has been stored. */
@@ -51,5 +45,4 @@ export const confirmBackupMethod = commandMethod(
   MANAGERS_CHANGE,
   {},
   changed,
-  ROUTINE,
 );

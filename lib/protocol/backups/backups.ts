@@ -12,14 +12,12 @@ import {
   BACKUP_DELAYS_LEVEL,
   BACKUP_ROUTINE_LEVEL,
   CLOSED_CLUSTERS_LEVEL,
-  CONSISTENT_BACKUPS_LEVEL,
   JOB_STEPS_LEVEL,
   OFFSET_RANGES_LEVEL,
   OMITTED_PARTICIPANTS_LEVEL,
   RESTORED_AGES_LEVEL,
   RESTORED_IDS_LEVEL,
   RESTORED_STARTS_LEVEL,
-  RESUMABLE_RESTORES_LEVEL,
 } from "../../base/stored_levels.ts";
 import {
   batchMethod,
@@ -41,9 +39,6 @@ import {
   unprotected,
 } from "../../base/requests/effects.ts";
 import { ageBounds } from "../../base/time/message_ages.ts";
-
-const BACKUP = { since: CONSISTENT_BACKUPS_LEVEL, act: "take a consistent backup" } as const;
-const RESTORE = { since: RESUMABLE_RESTORES_LEVEL, act: "run a resumable restore" } as const;
 
 /**
  * The maximum number of spans in one page of a work group's state. A span is a range of consecutive
@@ -84,7 +79,6 @@ export const delayCommitsMethod = method(
     omitted: t.since(OMITTED_PARTICIPANTS_LEVEL, t.nullable(t.list(t.token)), null),
   },
   { lease: t.token },
-  BACKUP,
 );
 
 /** Ends the delay of commits that a backup requested. This delay is called the backup's lease. */
@@ -96,7 +90,6 @@ export const resumeCommitsMethod = method(
     /** The lease that was in force until now, or null if it expired or the leader changed. */
     lease: t.nullable(t.token),
   },
-  BACKUP,
 );
 
 /**
@@ -122,7 +115,6 @@ export const saveOffsetsMethod = readMethod(
     /** The cursor for the next page, or null on the last page. */
     last: t.nullable(t.text),
   },
-  BACKUP,
 );
 
 /**
@@ -152,7 +144,6 @@ export const saveJobsMethod = readMethod(
     next: t.whole,
     page: savedSharePartition,
   },
-  { since: CONSISTENT_BACKUPS_LEVEL, act: "read the jobs of a work group in pages" },
 );
 
 /**
@@ -169,7 +160,6 @@ export const restoreJobsMethod = method(
     page: t.nullable(savedSharePartition),
   },
   {},
-  RESTORE,
 );
 
 /** A mark of `partition/outbox_marks.ts`. */
@@ -201,7 +191,6 @@ export const cutPartitionMethod = withConclusive(
       outboxMarks: t.since(JOB_STEPS_LEVEL, t.nullable(t.list(outboxMark)), null),
       hasIds: t.since(RESTORED_IDS_LEVEL, t.flag, false),
     },
-    BACKUP,
   ),
 );
 export type PartitionCut = ResponseOf<typeof cutPartitionMethod>;
@@ -214,7 +203,6 @@ export const renewPinMethod = withConclusive(
     harmlessBecause("the backup's lease ends by itself"),
     { ...partitionFields, backupId: t.token, pinMs: t.whole },
     {},
-    BACKUP,
   ),
 );
 
@@ -239,7 +227,6 @@ export const backupFetchMethod = readMethod(
     startOffset: t.whole,
     ages: t.since(RESTORED_AGES_LEVEL, t.nullable(ageBounds), null),
   },
-  BACKUP,
 );
 
 /**
@@ -260,7 +247,6 @@ export const restoreBatchesMethod = batchMethod(
     startOffset: t.since(RESTORED_STARTS_LEVEL, t.whole, 0),
   },
   { endOffset: t.whole },
-  RESTORE,
 );
 
 /** The maximum number of job ids in one page, which must fit into a log entry. */
@@ -276,7 +262,6 @@ export const backupIdsMethod = readMethod(
     /** The `from` of the next page, or null on the last page. */
     next: t.nullable(t.whole),
   },
-  { since: RESTORED_IDS_LEVEL, act: "back up job ids" },
 );
 
 /**
@@ -291,7 +276,6 @@ export const restoreIdsMethod = method(
     /** The number of ids for which the partition or its servers' memory had no room. */
     omitted: t.whole,
   },
-  { since: RESTORED_IDS_LEVEL, act: "restore job ids" },
 );
 
 /** Replaces the ages of the messages in a partition of a closed topic, after its batches. */
@@ -300,7 +284,6 @@ export const restoreAgesMethod = method(
   fencedBy("the opening of its topic"),
   { ...partitionFields, ages: ageBounds },
   {},
-  { since: RESTORED_AGES_LEVEL, act: "restore the ages of messages" },
 );
 
 /** Creates a topic that is closed to clients, retention and compaction. It is idempotent. */
@@ -309,7 +292,6 @@ export const createClosedTopicMethod = method(
   administrative(unprotected("a copy creates a deleted topic again, closed and empty")),
   t.prefixed({ restoreId: t.token }, createConfiguredTopicMethod.fields),
   changed,
-  RESTORE,
 );
 
 /** Stores users who will be added when the restore opens its topics. It is idempotent. */
@@ -318,7 +300,6 @@ export const stageUsersMethod = method(
   harmlessBecause("staged users cannot log in"),
   { restoreId: t.token, users: t.list(userRecord) },
   changed,
-  RESTORE,
 );
 
 /**
@@ -343,7 +324,6 @@ export const openRestoreMethod = method(
     offsetRange: t.since(OFFSET_RANGES_LEVEL, t.whole, 0),
   },
   changed,
-  RESTORE,
 );
 
 /** Ends a restore. It deletes the topics that are still closed, and keeps open ones. */
@@ -352,7 +332,6 @@ export const endRestoreMethod = method(
   administrative(unprotected("a copy abandons a later restore of the same file")),
   { restoreId: t.token },
   changed,
-  RESTORE,
 );
 
 export const restoredTopic = t.record({ topic: t.name, restoreId: t.token, isOpen: t.flag });
@@ -370,5 +349,4 @@ export const restoredTopicsMethod = readMethod(
     /** Whether the cluster refuses applications; see `closed_cluster.ts`. */
     isClosed: t.since(CLOSED_CLUSTERS_LEVEL, t.flag, false),
   },
-  RESTORE,
 );

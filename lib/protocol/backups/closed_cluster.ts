@@ -4,7 +4,6 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { CLOSED_CLUSTERS_LEVEL } from "../../base/stored_levels.ts";
 import { changed, method } from "../method.ts";
 import { harmlessBecause } from "../../base/requests/effects.ts";
 import { sentence, type Text } from "../../base/text/sentence.ts";
@@ -18,10 +17,6 @@ export const openClusterMethod = method(
   harmlessBecause("the change cannot be reversed"),
   {},
   changed,
-  {
-    since: CLOSED_CLUSTERS_LEVEL,
-    act: "open the cluster",
-  },
 );
 
 /** Throws `unavailable`, so that applications wait as they do in any outage. */

@@ -4,11 +4,8 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { RESTORE_ORIGINS_LEVEL } from "../../base/stored_levels.ts";
 import { changed, method, readMethod } from "../method.ts";
 import { fencedBy } from "../../base/requests/effects.ts";
-
-const ORIGINS = { since: RESTORE_ORIGINS_LEVEL, act: "continue after a restore" } as const;
 
 export const topicOrigin = t.record({
   topic: t.name,
@@ -28,7 +25,6 @@ export const recordOriginMethod = method(
   fencedBy("the id of the restore"),
   { restoreId: t.token, origin: topicOrigin },
   changed,
-  ORIGINS,
 );
 
 /** Returns the origin of the cluster, and that of a topic. The read is linearizable. */
@@ -38,4 +34,4 @@ export const originMethod = readMethod("manager.origin", { topic: t.nullable(t.n
   restoredFrom: t.nullable(t.token),
   /** It is null unless a restore of such a backup has created the topic. */
   topic: t.nullable(topicOrigin),
-}, ORIGINS);
+});

@@ -7,7 +7,6 @@ import * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { Form, type Variant, Variants } from "../../base/encoding/variants.ts";
 import { method, partitionFields, readMethod, type ResponseOf } from "../method.ts";
-import { STORE_FEATURE } from "../store.ts";
 import { keyValue } from "../store_format.ts";
 import { fencedBy } from "../../base/requests/effects.ts";
 
@@ -34,7 +33,6 @@ export const saveKeysMethod = readMethod(
     keys: t.whole,
     entries: t.list(keyValue),
   },
-  STORE_FEATURE,
 );
 export type SavedKeys = ResponseOf<typeof saveKeysMethod>;
 
@@ -89,5 +87,4 @@ export const restoreKeysMethod = method(
   fencedBy("the id of the restore"),
   { ...partitionFields, step: restoreStep },
   restoreOutcome,
-  STORE_FEATURE,
 );

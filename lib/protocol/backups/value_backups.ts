@@ -5,11 +5,9 @@
 
 import * as t from "../../base/encoding/codec.ts";
 import { fencedBy, harmlessBecause } from "../../base/requests/effects.ts";
-import { LARGE_VALUES, namedLargeValue } from "../jobs/large_values.ts";
+import { namedLargeValue } from "../jobs/large_values.ts";
 import { method, partitionFields, readMethod, withConclusive } from "../method.ts";
 import { fetchRangesMethod } from "../topics/partitions.ts";
-
-const BACKUP = { ...LARGE_VALUES, act: "back up large values" } as const;
 
 export const savedJob = t.record({
   group: t.name,
@@ -27,7 +25,6 @@ export const pinValuesMethod = withConclusive(
     harmlessBecause("the backup's lease ends by itself"),
     { ...partitionFields, backupId: t.token, pinMs: t.whole, isRenewal: t.flag },
     {},
-    BACKUP,
   ),
 );
 
@@ -40,7 +37,6 @@ export const backupChunksMethod = readMethod(
     ranges: t.list(t.record({ from: t.whole, to: t.whole })),
   },
   fetchRangesMethod.answer,
-  BACKUP,
 );
 
 /** Sends a piece of a value whose record has been restored, while the job's topic is closed. */
@@ -55,5 +51,4 @@ export const restoreValueMethod = method(
      */
     next: t.nullable(t.whole),
   },
-  { ...BACKUP, act: "restore large values" },
 );

@@ -1,6 +1,6 @@
 /**
  * This module separates a batch into which a client has merged the messages of several requests. A
- * leader does that if the messages need outcomes of their own, and a client if its leader is too old.
+ * leader does that if the messages need outcomes of their own.
  */
 
 import { TrilogError } from "../../base/errors.ts";

@@ -1,6 +1,6 @@
 /**
  * PURE. This module defines the size limits of messages and batches. A batch within the standard
- * limits fits into one log entry, and clients of every release can read it. Any other batch is
+ * limits fits into one log entry. Any other batch is
  * "large", even if it exceeds these limits only when it is decompressed.
  */
 

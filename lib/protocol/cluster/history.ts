@@ -4,7 +4,6 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { HISTORY_LEVEL } from "../../base/stored_levels.ts";
 import { readMethod } from "../method.ts";
 
 export const historySample = t.record({
@@ -24,4 +23,4 @@ export const historyMethod = readMethod("manager.history", {
 }, {
   /** The samples that the answering manager has, oldest first. */
   moments: t.list(historySample),
-}, { since: HISTORY_LEVEL, act: "read the history of the cluster" });
+});

@@ -4,12 +4,7 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import {
-  COMPACTION_LEVEL,
-  LEADER_RACK_LEVEL,
-  REPLICA_COUNT_LEVEL,
-  SALVAGE_LEVEL,
-} from "../../base/stored_levels.ts";
+import { COMPACTION_LEVEL } from "../../base/stored_levels.ts";
 import {
   changed,
   commandMethod,
@@ -42,7 +37,6 @@ export const setReplicaCountMethod = commandMethod(
   MANAGERS_CHANGE,
   { count: t.whole },
   changed,
-  { since: REPLICA_COUNT_LEVEL, act: "set the number of replicas" },
 );
 
 /** Names the rack whose brokers should lead, or none. The leaders move in the background. */
@@ -51,7 +45,6 @@ export const setLeaderRackMethod = commandMethod(
   MANAGERS_CHANGE,
   { rack: t.nullable(t.label) },
   changed,
-  { since: LEADER_RACK_LEVEL, act: "set the leader rack" },
 );
 
 export const rebalanceMethod = method(
@@ -144,7 +137,7 @@ export const planSalvageMethod = readMethod("broker.plan_salvage", partitionFiel
   isCut: t.flag,
   /** The number of intact entries after the cut. */
   droppedEntries: t.whole,
-}, { since: SALVAGE_LEVEL, act: "salvage a corrupt log" });
+});
 export type SalvageResponse = ResponseOf<typeof planSalvageMethod>;
 
 /** Sets the offset of the next message, for a partition that is being restored from a backup. */

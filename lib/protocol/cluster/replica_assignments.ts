@@ -3,7 +3,6 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { REPLICA_ASSIGNMENTS_LEVEL } from "../../base/stored_levels.ts";
 import { changed, commandMethod, withConclusive } from "../method.ts";
 import { createConfiguredTopicMethod } from "../topics/topic_options.ts";
 import { MANAGERS_CHANGE } from "../../base/requests/effects.ts";
@@ -13,7 +12,6 @@ import { MANAGERS_CHANGE } from "../../base/requests/effects.ts";
  * shorter than the replication factor, the managers choose the remaining replicas.
  */
 const assignments = t.list(t.list(t.text));
-const later = { since: REPLICA_ASSIGNMENTS_LEVEL, act: "assign the replicas of new partitions" };
 
 /** Like `createConfiguredTopicMethod`, with one assignment for each partition. */
 export const createAssignedTopicMethod = withConclusive(
@@ -23,7 +21,6 @@ export const createAssignedTopicMethod = withConclusive(
     MANAGERS_CHANGE,
     t.prefixed({ assignments }, createConfiguredTopicMethod.fields),
     changed,
-    later,
   ),
 );
 
@@ -37,5 +34,4 @@ export const addAssignedPartitionsMethod = commandMethod(
     assignments,
   },
   changed,
-  later,
 );

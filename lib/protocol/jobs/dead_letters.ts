@@ -5,7 +5,6 @@
 
 import * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { COORDINATOR_LEVEL } from "../../base/stored_levels.ts";
 import { counted } from "../../base/text/units.ts";
 import { partitionFields, readMethod } from "../method.ts";
 import { argumentWord } from "../../base/text/shell_words.ts";
@@ -38,7 +37,6 @@ export const flushDeadLettersMethod = readMethod(
   "groups.flush_dead_letters",
   { ...partitionFields, topic: t.name },
   { unsent: t.list(unsentLetters) },
-  { since: COORDINATOR_LEVEL, act: "use work groups" },
 );
 
 /** The dead jobs of one share partition that wait to be copied to the dead-letter topic. */
@@ -60,7 +58,6 @@ export const deadLetterLagMethod = readMethod(
   "groups.dead_letter_lag",
   { ...partitionFields, group: t.name },
   { partitions: t.list(letterLag) },
-  { since: COORDINATOR_LEVEL, act: "use work groups" },
 );
 
 const MIN_RETRY_TIMEOUT_MS = 2_500;

@@ -4,11 +4,8 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { DEFERRED_HISTORY_LEVEL } from "../../base/stored_levels.ts";
 import { harmlessBecause } from "../../base/requests/effects.ts";
 import { method, partitionFields, readMethod } from "../method.ts";
-
-const DEFERRED = { since: DEFERRED_HISTORY_LEVEL, act: "defer the entries of a history" } as const;
 
 /** An entry waits at most this long after the previous append of its group. */
 export const MAX_HISTORY_DEFERRAL_MS = 15_000;
@@ -27,7 +24,6 @@ export const appendHistoryMethod = method(
     /** Whether the partition's leader will call {@link flushHistoryMethod} before its next read. */
     mayDefer: t.flag,
   },
-  DEFERRED,
 );
 
 /**
@@ -38,5 +34,4 @@ export const flushHistoryMethod = readMethod(
   "groups.flush_history",
   { ...partitionFields, topic: t.name },
   {},
-  DEFERRED,
 );

@@ -5,8 +5,8 @@
  * An entry has the key and the value of its job, the time of the ending as its timestamp, and two
  * headers in MessagePack. The first is a small summary, which is all that most searches decode. The
  * second holds the details. Further headers follow for failed steps, unconsumed signals and restarts,
- * because the readers of earlier releases would skip an entry whose details had a further field. Those
- * readers expect the failures third and the restarts last. Texts are stored as plain UTF-8, so a search
+ * because a reader skips an entry whose details have a field that it does not know.
+ * Readers expect the failures third and the restarts last. Texts are stored as plain UTF-8, so a search
  * may look for their bytes before it decodes anything. Any producer of the topic can write any
  * message, so the decoders return null instead of throwing.
  */

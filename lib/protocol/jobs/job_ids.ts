@@ -4,7 +4,7 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { JOB_IDS_LEVEL, MERGED_REQUESTS_LEVEL, TICK_GAPS_LEVEL } from "../../base/stored_levels.ts";
+import { MERGED_REQUESTS_LEVEL, TICK_GAPS_LEVEL } from "../../base/stored_levels.ts";
 import { batchMethod, method, partitionFields, readMethod } from "../method.ts";
 import { administrative, APPEND, deduplicatedBy, fencedBy } from "../../base/requests/effects.ts";
 
@@ -15,8 +15,6 @@ import { administrative, APPEND, deduplicatedBy, fencedBy } from "../../base/req
 export const ID_HEADER = "trilog-id";
 /** The maximum size of a job id in UTF-8. */
 export const MAX_ID_BYTES = 512;
-
-const JOB_IDS = { since: JOB_IDS_LEVEL, act: "use job ids" } as const;
 
 const uniqueFields = {
   /** A record batch with exactly one message. */
@@ -64,7 +62,7 @@ export const appendUniqueMethod = batchMethod(
     /**
      * Further messages, which are appended in the same write. The leader stops before the first one
      * that it cannot append, and the caller sends the rest again. An item with an empty `idHash` is a
-     * batch of any number of messages without ids. A leader of an earlier release stops before it.
+     * batch of any number of messages without ids.
      */
     following: t.list(t.record(uniqueFields, {
       toList: (one) => [one.batch, one.idHash, one.dueAtMs, one.uniqueForMs],
@@ -89,7 +87,6 @@ export const appendUniqueMethod = batchMethod(
       fromList: (list) => ({ offset: list[0], duplicate: list[1] }),
     })),
   }),
-  JOB_IDS,
 );
 
 /**
@@ -114,7 +111,6 @@ export const appendTickMethod = method(
     /** The latest tick that the partition has received from this schedule. */
     lastTickMs: t.since(TICK_GAPS_LEVEL, t.whole, 0),
   },
-  JOB_IDS,
 );
 
 /** Looks up the message that has an id. The read is linearizable. */
@@ -126,7 +122,7 @@ export const findIdMethod = readMethod("broker.find_id", {
   found: t.nullable(t.record({ offset: t.whole, expiresAtMs: t.whole })),
   /** The number of ids in the partition, including those that expired in the last minute. */
   ids: t.whole,
-}, JOB_IDS);
+});
 
 /**
  * Forgets ids, so that they can be used again. Only the ids of messages before `beforeOffset` are
@@ -142,5 +138,4 @@ export const forgetIdsMethod = method(
     beforeOffset: t.whole,
   },
   {},
-  JOB_IDS,
 );

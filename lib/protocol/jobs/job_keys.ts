@@ -1,7 +1,6 @@
 /** PURE. This module declares the method that lists the keys of a work group's jobs. */
 
 import * as t from "../../base/encoding/codec.ts";
-import { PER_KEY_LEVEL } from "../../base/stored_levels.ts";
 import { partitionFields, readMethod, type ResponseOf } from "../method.ts";
 
 export const MAX_LISTED_KEYS = 1_000;
@@ -28,6 +27,5 @@ export const listKeysMethod = readMethod(
     /** Whether every waiting and running job was counted. */
     isComplete: t.flag,
   },
-  { since: PER_KEY_LEVEL, act: "list the keys of jobs" },
 );
 export type ListedKeys = ResponseOf<typeof listKeysMethod>;

@@ -13,7 +13,7 @@ export const SENT_HEADER = "trilog-sent";
 
 /**
  * With this value in that header, a worker asks for an origin that also counts in a queue and in a
- * save. Servers at level 5 remove the header, so the worker need not know the level.
+ * save.
  */
 export const STABLE_KEY_REQUEST = "key";
 

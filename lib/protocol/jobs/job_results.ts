@@ -6,13 +6,11 @@
 import { utf8, utf8Length } from "../../base/encoding/bytes.ts";
 import * as t from "../../base/encoding/codec.ts";
 import { exceedsJsonLimits } from "../../base/encoding/json.ts";
-import { DEBOUNCE_LEVEL, JOB_HISTORY_LEVEL, JOB_RESULTS_LEVEL } from "../../base/stored_levels.ts";
+import { DEBOUNCE_LEVEL, JOB_HISTORY_LEVEL } from "../../base/stored_levels.ts";
 import { failedAttempt, JOB_STATES } from "./jobs.ts";
 import { method, partitionFields, readMethod, type RequestOf } from "../method.ts";
 import { imitationField, restartsField } from "./reruns.ts";
 import { harmlessBecause } from "../../base/requests/effects.ts";
-
-const RESULTS = { since: JOB_RESULTS_LEVEL, act: "read the results of jobs" } as const;
 
 /** The size of a result's value, as JSON in UTF-8. */
 export const MAX_RESULT_BYTES = 64 * 1024;
@@ -170,7 +168,7 @@ export const jobStatusMethod = readMethod("groups.job_status", {
   /** The status, or null if the group has no such job. */
   job: t.nullable(jobStatus),
   keepsResults: t.flag,
-}, RESULTS);
+});
 export type JobStatusRequest = RequestOf<typeof jobStatusMethod>;
 
 const listedResult: t.Codec<ListedResult> = t.record({
@@ -197,7 +195,6 @@ export const listResultsMethod = readMethod(
     limit: t.whole,
   },
   { results: t.list(listedResult), hasMore: t.flag },
-  RESULTS,
 );
 
 const percentiles = t.record({ samples: t.whole, p50: t.whole, p95: t.whole, p99: t.whole });
@@ -220,7 +217,6 @@ export const jobStatisticsMethod = readMethod(
   "groups.job_statistics",
   { ...partitionFields, group: t.name },
   jobStatistics,
-  RESULTS,
 );
 
 const savedResultFields = {
@@ -269,7 +265,6 @@ export const saveResultsMethod = readMethod(
       null,
     ),
   },
-  RESULTS,
 );
 
 /** Returns the ids of unfinished jobs from an offset on. `next` is null on the last page. */
@@ -277,7 +272,6 @@ export const saveIdsMethod = readMethod(
   "groups.save_ids",
   { ...partitionFields, group: t.name, sharePartition: t.whole, from: t.whole },
   { ids: t.list(t.record(savedIdFields)), next: t.nullable(t.whole) },
-  RESULTS,
 );
 
 /** Restores results and ids after the states of their jobs. A repeated request changes nothing. */
@@ -286,7 +280,6 @@ export const restoreResultsMethod = method(
   harmlessBecause("it only adds results that are missing"),
   { ...partitionFields, group: t.name, page: resultPage },
   {},
-  { ...RESULTS, act: "restore the results of jobs" },
 );
 
 /**
@@ -297,5 +290,4 @@ export const highWatermarkMethod = readMethod(
   "broker.high_watermark",
   partitionFields,
   { offset: t.whole },
-  RESULTS,
 );

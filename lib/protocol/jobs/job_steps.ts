@@ -6,8 +6,6 @@
 import { utf8Length } from "../../base/encoding/bytes.ts";
 import * as t from "../../base/encoding/codec.ts";
 import {
-  CHILD_TIMEOUTS_LEVEL,
-  JOB_STEPS_LEVEL,
   LARGE_VALUES_LEVEL,
   LATE_SIGNALS_LEVEL,
   REPAIRABLE_CHILDREN_LEVEL,
@@ -28,8 +26,6 @@ import {
 } from "../../base/requests/effects.ts";
 import { endMessage, shownLifetime } from "./job_versions.ts";
 import { largeValueField } from "./large_values.ts";
-
-const STEPS = { since: JOB_STEPS_LEVEL, act: "use jobs with steps" } as const;
 
 /** The limits of one job's record. Cursors and waits count as steps. */
 export const MAX_STEPS: number = DEFAULT_LIMITS.stepsPerJob;
@@ -96,7 +92,7 @@ export function stepErrorJson({ name, message, mayHaveSucceeded }: StoredStepErr
 /** Whether a wait, once it has timed out, makes its job refuse the signals that it accepted. */
 export const refuseLateField = t.since(LATE_SIGNALS_LEVEL, t.flag, false);
 
-const stepRequestFields = t.record({
+const stepRequest = t.record({
   sharePartition: t.whole,
   offset: t.whole,
   delivery: t.whole,
@@ -115,7 +111,7 @@ const stepRequestFields = t.record({
   signals: t.list(t.text),
   /** The messages that a step, a save or a restart sends, or the children to create. */
   messages: t.list(sentMessage),
-  /** Marks a save that has messages, which an older server would store without them. */
+  /** Marks a save that has messages. */
   sendsWithSave: t.since(SAVE_MESSAGES_LEVEL, t.flag, false),
   /** Whether the parent goes on waiting for a child that is dead. */
   repairable: t.since(REPAIRABLE_CHILDREN_LEVEL, t.flag, false),
@@ -186,7 +182,7 @@ const stepRequestFields = t.record({
     upload: values[21],
   }),
 });
-export type StepRequest = t.Decoded<typeof stepRequestFields>;
+export type StepRequest = t.Decoded<typeof stepRequest>;
 
 /** Returns whether a request or a stored step is a wait for children that has a deadline. */
 export function hasChildTimeout(
@@ -194,17 +190,6 @@ export function hasChildTimeout(
 ): boolean {
   return kind === "children" && (forMs ?? untilMs) !== null;
 }
-
-/** A server of an earlier release would ignore the timeout of children, so it is not sent one. */
-const stepRequest: t.Codec<StepRequest> = {
-  ...stepRequestFields,
-  encode(request, level = Infinity, onOmitted) {
-    if (level < CHILD_TIMEOUTS_LEVEL && hasChildTimeout(request)) {
-      onOmitted?.("a timeout of children", CHILD_TIMEOUTS_LEVEL);
-    }
-    return stepRequestFields.encode(request, level, onOmitted);
-  },
-};
 
 const stepResponse = t.record({
   /**
@@ -260,7 +245,6 @@ export const storeStepsMethod = method(
   fencedBy("the delivery id"),
   { ...partitionFields, group: t.name, steps: t.list(stepRequest) },
   { steps: t.list(stepResponse) },
-  STEPS,
 );
 
 /** Sends a signal to a job, which is named by its address or else by its id. */
@@ -286,7 +270,7 @@ export const signalJobMethod = method("groups.signal_job", {
   outcome: t.word("stored", "duplicate", "finished"),
   /** With `finished`, whether the job is still unfinished, and a wait with `refuseLate` has refused. */
   isLate: t.since(LATE_SIGNALS_LEVEL, t.flag, false),
-}, STEPS);
+});
 export type SignalRequest = RequestOf<typeof signalJobMethod>;
 
 /** How a child has ended. Its first ending counts, even if it is dead and is retried later. */
@@ -374,7 +358,7 @@ export const jobTimelineMethod = readMethod("groups.job_timeline", {
   next: t.nullable(t.whole),
   /** Only the first page has it. */
   lifetime: t.since(WORKFLOW_VERSIONS_LEVEL, t.nullable(shownLifetime), null),
-}, STEPS);
+});
 export type WireTimeline = ResponseOf<typeof jobTimelineMethod>;
 
 /**
@@ -410,7 +394,6 @@ export const deliverNoticesMethod = method(
   harmlessBecause("a copy changes nothing more"),
   { ...partitionFields, notices: t.list(notice) },
   {},
-  STEPS,
 );
 
 const childState = t.record({
@@ -425,7 +408,6 @@ export const childStatesMethod = readMethod(
   "groups.child_states",
   { ...partitionFields, children: t.list(t.record({ link: parentLink, child: groupJob })) },
   { states: t.list(childState) },
-  { since: REPAIRABLE_CHILDREN_LEVEL, act: "read the states of children" },
 );
 
 /**
@@ -444,5 +426,4 @@ export const appendOutboxMethod = method(
     number: t.whole,
   },
   { baseOffset: t.whole },
-  STEPS,
 );

@@ -139,6 +139,5 @@ export const jobVersionsMethod = readMethod(
     /** The version with which a worker receives all of those, or 0. */
     neededVersion: t.whole,
   },
-  { since: WORKFLOW_VERSIONS_LEVEL, act: "count jobs by version" },
 );
 export type JobVersions = ResponseOf<typeof jobVersionsMethod>;

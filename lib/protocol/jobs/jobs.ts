@@ -9,7 +9,6 @@ import {
   EARLY_DELIVERY_LEVEL,
   INCOMPLETE_LISTS_LEVEL,
   JOB_HISTORY_LEVEL,
-  JOB_MANAGEMENT_LEVEL,
   JOB_RESULTS_LEVEL,
   JOB_STEPS_LEVEL,
   PER_KEY_LEVEL,
@@ -25,19 +24,9 @@ import { debounceSetting, historySetting, perKeySetting } from "./work_features.
 import { DEFAULT_LIMITS } from "../../base/server_limits.ts";
 import { COORDINATOR_CHANGE } from "../../base/requests/effects.ts";
 
-const MANAGE = { since: JOB_MANAGEMENT_LEVEL, act: "manage jobs" } as const;
-
 /** The states in which users see a job that is not finished. */
 export const JOB_STATES = ["ready", "delayed", "blocked", "running", "suspended", "dead"] as const;
-/** A client of an earlier release sees a suspended job as delayed. */
-export const jobState: t.Codec<typeof JOB_STATES[number]> = {
-  decode: t.word(...JOB_STATES).decode,
-  encode(state, level = Infinity, onOmitted) {
-    if (state !== "suspended" || level >= JOB_STEPS_LEVEL) return state;
-    onOmitted?.("state", JOB_STEPS_LEVEL);
-    return "delayed";
-  },
-};
+export const jobState: t.Codec<typeof JOB_STATES[number]> = t.word(...JOB_STATES);
 
 /** The maximum number of jobs in one page of a list. */
 export const MAX_LISTED_JOBS: number = DEFAULT_LIMITS.listedJobs;
@@ -114,7 +103,6 @@ export const listJobsMethod = readMethod(
   "groups.list_jobs",
   { ...partitionFields, group: t.name, ...queryFields, limit: t.whole },
   { jobs: t.list(listedJob), hasMore: t.flag, isIncomplete },
-  MANAGE,
 );
 
 /** Returns one job, or null if it is finished or does not exist. */
@@ -122,7 +110,6 @@ export const getJobMethod = readMethod(
   "groups.get_job",
   { ...partitionFields, group: t.name, ...positionFields },
   { job: t.nullable(listedJob) },
-  MANAGE,
 );
 
 /** The jobs at the offsets [from, to), and the state in which the caller has seen them. */
@@ -141,13 +128,11 @@ export const selectJobsMethod = readMethod(
   "groups.select_jobs",
   { ...partitionFields, group: t.name, ...queryFields },
   { jobs: t.list(expectedJobs), next: t.nullable(jobPosition), isIncomplete },
-  MANAGE,
 );
 
 /**
  * Returns the next jobs of which it is unknown whether they match the query's `error`. They have
- * failed, none of their stored errors matches, and some of their errors are not stored. It needs no
- * new feature level, and a server of 20b7281e answers `unknown_method`.
+ * failed, none of their stored errors matches, and some of their errors are not stored.
  */
 export const selectJobsWithoutErrorsMethod: typeof selectJobsMethod = {
   ...selectJobsMethod,
@@ -188,7 +173,6 @@ export const changeJobsMethod = method(
     /** The number of dead jobs that were not retried, because their clean-up messages were sent. */
     cleanedUp: t.since(WORKFLOW_VERSIONS_LEVEL, t.whole, 0),
   },
-  MANAGE,
 );
 
 /** Replaces a setting as a whole. A `value` of null removes it. */
@@ -243,11 +227,10 @@ export const configureWorkMethod = method(
     limits: limitsUpdate,
     /** Whether an existing group keeps its settings. It still gains the topics. */
     ifMissing: t.since(JOB_RESULTS_LEVEL, t.flag, false),
-    /** The `keepResultsMs` of a group that has never had one. It is ignored below feature level 4. */
+    /** The `keepResultsMs` of a group that has never had one. */
     defaultKeepResultsMs: t.since(JOB_RESULTS_LEVEL, t.whole, 0),
   },
   {},
-  MANAGE,
 );
 export type ConfigureRequest = RequestOf<typeof configureWorkMethod>;
 
@@ -257,7 +240,6 @@ export const pauseWorkMethod = method(
   COORDINATOR_CHANGE,
   { ...partitionFields, group: t.name, isPaused: t.flag },
   {},
-  MANAGE,
 );
 
 /**
@@ -291,7 +273,6 @@ export const saveFailuresMethod = readMethod(
   "groups.save_failures",
   { ...sharePartitionFields, from: t.whole },
   { page: failurePage, next: t.nullable(t.whole) },
-  MANAGE,
 );
 
 /**
@@ -303,5 +284,4 @@ export const restoreFailuresMethod = method(
   COORDINATOR_CHANGE,
   { ...sharePartitionFields, page: failurePage },
   {},
-  MANAGE,
 );

@@ -5,11 +5,8 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { KEY_FILTER_LEVEL } from "../../base/stored_levels.ts";
 import { expectedJobs, jobState, listedJob } from "./jobs.ts";
 import { partitionFields, readMethod, type RequestOf } from "../method.ts";
-
-const BY_KEY = { since: KEY_FILTER_LEVEL, act: "select jobs by key" } as const;
 
 /** The place at which a search continues. */
 const keyCursor = t.record({
@@ -54,7 +51,6 @@ export const listJobsByKeyMethod = readMethod(
   "groups.list_jobs_by_key",
   queryFields,
   { jobs: t.list(listedJob), ...progressFields },
-  BY_KEY,
 );
 
 /** Returns the next jobs for a bulk action. */
@@ -62,7 +58,6 @@ export const selectJobsByKeyMethod = readMethod(
   "groups.select_jobs_by_key",
   queryFields,
   { jobs: t.list(expectedJobs), ...progressFields },
-  BY_KEY,
 );
 export type KeyQuery = RequestOf<typeof selectJobsByKeyMethod>;
 

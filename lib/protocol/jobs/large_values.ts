@@ -7,8 +7,6 @@ import * as t from "../../base/encoding/codec.ts";
 import { LARGE_VALUES_LEVEL } from "../../base/stored_levels.ts";
 import { DEFAULT_LIMITS } from "../../base/server_limits.ts";
 
-export const LARGE_VALUES = { since: LARGE_VALUES_LEVEL, act: "use large values" } as const;
-
 /** The size of the JSON text that one step may return. */
 export const MAX_LARGE_VALUE_BYTES = 4 * 1024 * 1024;
 /** The size of the values of all steps of one job. */

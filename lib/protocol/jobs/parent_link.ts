@@ -81,7 +81,7 @@ export function encodeChildHeader(header: ChildHeader): Header {
 
 /**
  * Returns a header that sets the idempotency key of a job without making it a child. It has the form
- * of a child's header, because the workers of all releases derive a key from that.
+ * of a child's header, because workers derive a key from that.
  */
 export function encodeKeyOnlyHeader(job: GroupJob, idempotencyKey: string): Header {
   const link = { parent: job, token: KEY_ONLY_TOKEN, index: 0 };

@@ -1,11 +1,7 @@
 /** PURE. This module defines what clients and coordinators share about jobs that are run again. */
 
 import * as t from "../../base/encoding/codec.ts";
-import {
-  RETIRED_JOBS_LEVEL,
-  WORKFLOW_VERSIONS_LEVEL,
-  WORKFLOWS_LEVEL,
-} from "../../base/stored_levels.ts";
+import { WORKFLOW_VERSIONS_LEVEL, WORKFLOWS_LEVEL } from "../../base/stored_levels.ts";
 import { method, partitionFields } from "../method.ts";
 import { COPY_GROUP_HEADER, type Header, ONLY_GROUP_HEADER, onlyGroupOf } from "./only_group.ts";
 import { ID_HEADER } from "./job_ids.ts";
@@ -98,7 +94,6 @@ export const retireJobsMethod = method(
     always: t.since(WORKFLOWS_LEVEL, t.flag, false),
   },
   { outcomes: t.list(retirement) },
-  { since: RETIRED_JOBS_LEVEL, act: "cancel the originals of reruns" },
 );
 
 /** How often a job has restarted. Its input is then that of its first run, so it is not run again. */

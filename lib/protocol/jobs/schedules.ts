@@ -7,7 +7,7 @@
 import { utf8 } from "../../base/encoding/bytes.ts";
 import * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { LATE_COPIES_LEVEL, SCHEDULES_LEVEL } from "../../base/stored_levels.ts";
+import { LATE_COPIES_LEVEL } from "../../base/stored_levels.ts";
 import { groupedNumber } from "../../base/text/units.ts";
 import { partitionRef } from "../coordinators.ts";
 import { method, partitionFields, readMethod } from "../method.ts";
@@ -31,8 +31,6 @@ export const MAX_SCHEDULES: number = DEFAULT_LIMITS.schedules;
 export const MAX_SCHEDULE_BYTES = 4 * 1024;
 /** The maximum number of headers of a schedule. */
 const MAX_SCHEDULE_HEADERS = 64;
-
-const SCHEDULES = { since: SCHEDULES_LEVEL, act: "use schedules" } as const;
 
 /** What a user specifies about a schedule. */
 export const scheduleDefinition = t.record({
@@ -109,7 +107,6 @@ export const setScheduleMethod = method(
     isRestore: t.flag,
   },
   scheduleStatus,
-  SCHEDULES,
 );
 
 /** Returns one page of a topic's schedules, sorted by name. The read is linearizable. */
@@ -122,7 +119,7 @@ export const listSchedulesMethod = readMethod("groups.list_schedules", {
   schedules: t.list(scheduleStatus),
   /** The first name of the next page, or null if this page is the last. */
   next: t.nullable(t.name),
-}, SCHEDULES);
+});
 
 /**
  * Returns one page of all schedules in a coordinator partition, for a backup. They are sorted by
@@ -136,7 +133,6 @@ export const saveSchedulesMethod = readMethod(
       t.record({ name: t.name, target: partitionRef, definition: scheduleDefinition }),
     ),
   },
-  SCHEDULES,
 );
 
 /** Deletes a schedule. A retry with the same `requestId` gets the original response. */
@@ -149,7 +145,6 @@ export const deleteScheduleMethod = method(
     /** Whether the late copies of this request get the same response, even if nothing was deleted. */
     isFinal: t.since(LATE_COPIES_LEVEL, t.flag, false),
   },
-  SCHEDULES,
 );
 
 export function noSuchSchedule(action: string, topic: string, name: string): TrilogError {

@@ -8,7 +8,6 @@ import { harmlessBecause } from "../../base/requests/effects.ts";
 import { method, partitionFields, readMethod, withConclusive } from "../method.ts";
 import { STORE_PARTITION } from "../store.ts";
 import { fetchRangesMethod } from "../topics/partitions.ts";
-import { LARGE_VALUES } from "./large_values.ts";
 import { COORDINATOR_PARTITIONS, COORDINATOR_TOPIC } from "./work.ts";
 
 /** The value partitions follow the key-value store in the internal topic. */
@@ -24,7 +23,7 @@ export function coordinatorOfValues(valuePartition: number): number {
   return valuePartition - FIRST_VALUE_PARTITION;
 }
 
-/** Returns whether a partition stores large values, in a cluster of feature level 2 or higher. */
+/** Returns whether a partition stores large values. */
 export function isValuePartition(
   { topic, partition }: { readonly topic: string; readonly partition: number },
 ): boolean {
@@ -39,7 +38,6 @@ export const createValuePartitionsMethod = withConclusive(
     harmlessBecause("the change cannot be reversed"),
     {},
     {},
-    LARGE_VALUES,
   ),
 );
 
@@ -50,7 +48,6 @@ export const appendChunksMethod = withConclusive(
     harmlessBecause("nothing refers to the chunks of a copy, so they are deleted"),
     { ...partitionFields, batch: t.binary },
     { baseOffset: t.whole },
-    LARGE_VALUES,
   ),
 );
 
@@ -59,5 +56,4 @@ export const fetchChunksMethod = readMethod(
   "broker.fetch_chunks",
   fetchRangesMethod.request,
   fetchRangesMethod.answer,
-  LARGE_VALUES,
 );

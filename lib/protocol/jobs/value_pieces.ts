@@ -6,7 +6,7 @@ import * as t from "../../base/encoding/codec.ts";
 import { fencedBy } from "../../base/requests/effects.ts";
 import { method, partitionFields, readMethod, type RequestOf, type ResponseOf } from "../method.ts";
 import { pinnedAddress } from "./job_results.ts";
-import { LARGE_VALUES, namedLargeValue } from "./large_values.ts";
+import { namedLargeValue } from "./large_values.ts";
 
 const runningJob = t.record({ sharePartition: t.whole, offset: t.whole, delivery: t.whole });
 
@@ -34,7 +34,6 @@ export const uploadValueMethod = method(
      */
     next: t.nullable(t.whole),
   },
-  LARGE_VALUES,
 );
 export type ValueUpload = Omit<RequestOf<typeof uploadValueMethod>, keyof typeof partitionFields>;
 
@@ -57,5 +56,5 @@ export const readValuesMethod = readMethod("groups.read_values", {
    */
   status: t.word("read", "unknown", "lost"),
   piece: t.binary,
-}, LARGE_VALUES);
+});
 export type ValuePiece = ResponseOf<typeof readValuesMethod>;

@@ -6,13 +6,10 @@
 
 import * as t from "../../base/encoding/codec.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { SQS_LEVEL } from "../../base/stored_levels.ts";
 import { method, partitionFields, readMethod } from "../method.ts";
 import { COORDINATOR_CHANGE, fencedBy, unprotected } from "../../base/requests/effects.ts";
 import { joined, sentence } from "../../base/text/sentence.ts";
 import { THIS_GROUP } from "../nouns.ts";
-
-const SQS = { since: SQS_LEVEL, act: "use SQS queues" } as const;
 
 export const SQS_GROUP_PREFIX = "sqs.";
 /** Marks a message whose delay is that of its FIFO queue. The value is that delay in seconds. */
@@ -40,7 +37,7 @@ export function isForeignGroupError(thrown: unknown): boolean {
 
 /**
  * The attributes of a queue that its coordinator needs. It takes the retention period and the redrive
- * policy from its directory of topics. Coordinators of earlier releases take them from the request.
+ * policy from its directory of topics.
  */
 const queueSettings = t.record({
   /** The name of the queue and of its topic. */
@@ -88,7 +85,6 @@ export const configureQueueMethod = method(
   COORDINATOR_CHANGE,
   queueFields,
   {},
-  SQS,
 );
 
 /**
@@ -100,7 +96,6 @@ export const removeQueueMethod = method(
   COORDINATOR_CHANGE,
   { ...partitionFields, name: t.name },
   {},
-  SQS,
 );
 
 /** Returns messages, and hides them from other requests for `visibilityMs`. */
@@ -125,7 +120,6 @@ export const receiveMessagesMethod = method(
     attemptId: t.nullable(t.token),
   },
   { messages: t.list(deliveredMessage) },
-  SQS,
 );
 
 /** Makes a waiting receive request return without messages. */
@@ -134,7 +128,6 @@ export const endReceiveMethod = method(
   fencedBy("the id of the receive"),
   { ...partitionFields, name: t.name, requestId: t.token },
   {},
-  SQS,
 );
 
 /**
@@ -154,7 +147,6 @@ export const changeMessagesMethod = method(
   unprotected("a copy can repeat a change of visibility within one delivery"),
   { ...partitionFields, name: t.name, changes: t.list(messageChange) },
   { results: t.list(receiptResult) },
-  SQS,
 );
 
 /**
@@ -166,7 +158,6 @@ export const purgeQueueMethod = method(
   COORDINATOR_CHANGE,
   { ...queueFields, endOffsets: t.list(t.whole) },
   {},
-  SQS,
 );
 
 const messageCounts = t.record({ visible: t.whole, inFlight: t.whole, delayed: t.whole });
@@ -176,7 +167,6 @@ export const countMessagesMethod = readMethod(
   "groups.count_messages",
   queueFields,
   messageCounts,
-  SQS,
 );
 
 const moveFields = {
@@ -208,7 +198,6 @@ export const startMoveMethod = method(
   COORDINATOR_CHANGE,
   { ...queueFields, ...moveFields },
   { isStarted: t.flag },
-  SQS,
 );
 
 /** Returns the last ten tasks of a queue, newest first. */
@@ -216,7 +205,6 @@ export const listMovesMethod = readMethod(
   "groups.list_moves",
   queueFields,
   { tasks: t.list(moveTask) },
-  SQS,
 );
 
 /** Cancels a task if it is running, and returns it. The task is null if it is unknown. */
@@ -225,5 +213,4 @@ export const cancelMoveMethod = method(
   COORDINATOR_CHANGE,
   { ...queueFields, id: t.token },
   { task: t.nullable(moveTask) },
-  SQS,
 );

@@ -1,8 +1,7 @@
 /**
- * PURE. This module defines the topic options that raise the size limit of messages. Earlier
- * releases accepted any value for Kafka's setting but never applied a high one. The value therefore
- * raises the limit only together with a second option, which is set with it from feature level 3
- * on. An upgrade thus does not admit messages that older clients cannot read.
+ * PURE. This module defines the topic options that raise the size limit of messages. A topic from
+ * below feature level 3 may hold a high value of Kafka's setting that was never applied. The value
+ * therefore raises the limit only together with a second option, which is now set with it.
  */
 
 import { TrilogError } from "../../base/errors.ts";

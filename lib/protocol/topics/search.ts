@@ -7,7 +7,6 @@
 import * as t from "../../base/encoding/codec.ts";
 import {
   END_TIMES_LEVEL,
-  JOB_SEARCH_LEVEL,
   JSON_SPACING_LEVEL,
   RETIRED_JOBS_LEVEL,
   WORKFLOWS_LEVEL,
@@ -19,8 +18,6 @@ import { failedAttempt } from "../jobs/jobs.ts";
 import { partitionFields, readMethod, type RequestOf, type ResponseOf } from "../method.ts";
 import { obstacleField } from "../jobs/job_versions.ts";
 import { imitationField, restartsField } from "../jobs/reruns.ts";
-
-const SEARCH = { since: JOB_SEARCH_LEVEL, act: "search for jobs" } as const;
 
 /** The number of jobs in one page of a search. */
 export const MAX_FOUND_JOBS = 1_000;
@@ -119,7 +116,7 @@ export const searchMethod = readMethod("broker.search", {
   /** Whether an entry of a history might have matched if it had all of its job's input and errors. */
   hasUndecided: t.flag,
   ...progressFields,
-}, SEARCH);
+});
 export type SearchRequest = Omit<RequestOf<typeof searchMethod>, keyof typeof partitionFields>;
 export type SearchResponse = ResponseOf<typeof searchMethod>;
 
@@ -153,7 +150,6 @@ export const beginSearchMethod = readMethod(
   "groups.begin_search",
   { ...partitionFields, group: t.nullable(t.name) },
   { groups: t.list(searchedGroup) },
-  SEARCH,
 );
 
 const foundJob = t.record({
@@ -223,7 +219,6 @@ export const searchUnfinishedMethod = readMethod(
     evictedResults: t.whole,
   },
   foundJobs,
-  SEARCH,
 );
 
 /** Searches results by descending sequence number down to `from`, which is 0 without a history. */
@@ -231,5 +226,4 @@ export const searchResultsMethod = readMethod(
   "groups.search_results",
   { ...groupSearchFields, from: t.whole },
   foundJobs,
-  SEARCH,
 );

@@ -1,19 +1,13 @@
 /**
  * PURE. This module declares topic options, which are the settings other than retention, under the
  * names that Kafka uses. The managers store them as strings, and the servers of a topic interpret
- * them. They have separate methods because the responses that older servers and clients read do not
- * include them.
+ * them. They have separate methods, because the metadata does not include them.
  */
 
 import { utf8 } from "../../base/encoding/bytes.ts";
 import * as t from "../../base/encoding/codec.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
-import {
-  CONDITIONAL_OPTIONS_LEVEL,
-  LARGE_BATCHES_LEVEL,
-  TOPIC_OPTIONS_LEVEL,
-  WORKFLOWS_LEVEL,
-} from "../../base/stored_levels.ts";
+import { CONDITIONAL_OPTIONS_LEVEL } from "../../base/stored_levels.ts";
 import { consistency, createTopicMethod, type TopicSettings } from "../metadata.ts";
 import { changed, commandMethod, readMethod, withConclusive } from "../method.ts";
 import { MANAGERS_CHANGE } from "../../base/requests/effects.ts";
@@ -31,29 +25,7 @@ export function holdsIds(options: readonly TopicOption[]): boolean {
   return options.some(({ name, value }) => name === HOLD_IDS && value === "true");
 }
 
-/**
- * Wraps the codec of an option. A request that raises the size limit or holds ids is then refused below
- * the feature level of that option, like one that has a field of that level.
- */
-function levelChecked<T extends { name: string; value: string | null }>(
-  codec: t.Codec<T>,
-): t.Codec<T> {
-  return {
-    ...codec,
-    encode(option, level = Infinity, onOmitted) {
-      const raisesLimit = option.name === LARGE_MESSAGES && option.value !== null;
-      if (raisesLimit && level < LARGE_BATCHES_LEVEL) {
-        onOmitted?.("a message limit above 1 MiB", LARGE_BATCHES_LEVEL);
-      }
-      if (option.name === HOLD_IDS && option.value !== null && level < WORKFLOWS_LEVEL) {
-        onOmitted?.("holding job ids", WORKFLOWS_LEVEL);
-      }
-      return codec.encode(option, level, onOmitted);
-    },
-  };
-}
-
-const option = levelChecked(t.record({ name: t.token, value: t.text }));
+const option = t.record({ name: t.token, value: t.text });
 export type TopicOption = t.Decoded<typeof option>;
 
 /** The options of a topic, sorted by name. */
@@ -91,7 +63,7 @@ export const topicOptionsMethod = readMethod("manager.topic_options", { consiste
    * their deletion.
    */
   deleted: t.list(t.record({ topic: t.name, agoMs: t.whole })),
-}, { since: TOPIC_OPTIONS_LEVEL, act: "read topic options other than retention" });
+});
 
 /** Like `createTopicMethod`, with options. */
 export const createConfiguredTopicMethod = withConclusive(
@@ -101,7 +73,6 @@ export const createConfiguredTopicMethod = withConclusive(
     MANAGERS_CHANGE,
     t.prefixed({ options: topicOptions }, createTopicMethod.fields),
     changed,
-    { since: TOPIC_OPTIONS_LEVEL, act: "set topic options other than retention" },
   ),
 );
 
@@ -117,12 +88,11 @@ export const configureTopicMethod = commandMethod(
      * The options to change. A null value removes an option. Options that are not listed stay
      * unchanged.
      */
-    options: t.list(levelChecked(t.record({ name: t.token, value: t.nullable(t.text) }))),
+    options: t.list(t.record({ name: t.token, value: t.nullable(t.text) })),
     /** The change is refused with `value_differs` unless this is a current {@link optionsChecksum}. */
     ifChecksum: t.since(CONDITIONAL_OPTIONS_LEVEL, t.nullable(t.whole), null),
   },
   changed,
-  { since: TOPIC_OPTIONS_LEVEL, act: "set topic options other than retention" },
 );
 
 /**

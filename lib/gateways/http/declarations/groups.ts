@@ -122,7 +122,7 @@ const settings = {
   ),
   workflow: required(
     flag,
-    "Whether the group is a workflow. That implies `steps`, and needs feature level 7.",
+    "Whether the group is a workflow. That implies `steps`.",
   ),
   outcomes: required(
     nullable(topicName),
@@ -206,7 +206,7 @@ export const listedJob = record("Job", {
   ready_at: required(nullable(time), "The time at which the job becomes or became ready."),
   started_at: optional(
     time,
-    "The time at which a running job's worker received it. A failover of the coordinator resets it. It needs feature level 7.",
+    "The time at which a running job's worker received it. A failover of the coordinator resets it.",
   ),
   died_at: required(nullable(time), "The time at which the job became dead."),
   dead_lettered: required(flag, "Whether the job has been copied to the dead-letter topic."),

@@ -65,7 +65,7 @@ export const RERUN_ROUTES = {
       ),
       cancel_originals: optional(
         flag,
-        "Whether a dead original is cancelled with its children, and passes on its signals, as in a workflow. It needs feature level 7.",
+        "Whether a dead original is cancelled with its children, and passes on its signals, as in a workflow.",
       ),
       skip_reported: skipReported,
     },

@@ -39,7 +39,7 @@ const stepName = shortText(MAX_STEP_NAME_BYTES);
 const name = required(stepName, "The name, which is unique among the steps and waits of the job.");
 const value = optional(
   givenJson,
-  "Any JSON value of up to 256 KiB, or 64 KiB below feature level 8. A larger one makes the job dead.",
+  "Any JSON value of up to 256 KiB. A larger one makes the job dead.",
 );
 const attempt = required(whole, "The number of the running attempt. A new step resets it to 1.");
 
@@ -51,7 +51,7 @@ const cancelling = optional(
 
 const restartTimeout = optional(
   flag,
-  "Whether the job's timeout begins again once this is stored. It needs feature level 7.",
+  "Whether the job's timeout begins again once this is stored.",
 );
 
 const timelineChild = record("TimelineChild", {
@@ -162,7 +162,7 @@ export const STEP_ROUTES = {
       name,
       value: optional(
         givenJson,
-        "Any JSON value of up to 4 MiB with `Trilog-Knows-Large-Values`, and otherwise 256 KiB, or 64 KiB below feature level 8. A larger one makes the job dead.",
+        "Any JSON value of up to 4 MiB with `Trilog-Knows-Large-Values`, and otherwise 256 KiB. A larger one makes the job dead.",
       ),
       value_json: optional(
         rawText,
@@ -184,7 +184,7 @@ export const STEP_ROUTES = {
       ),
       error: optional(
         object("FailedStep", stepErrorFields),
-        "A final failure, which is stored instead of a value. It needs feature level 7.",
+        "A final failure, which is stored instead of a value.",
       ),
       restart_timeout: restartTimeout,
       version,
@@ -275,8 +275,7 @@ export const STEP_ROUTES = {
       ),
       messages: optional(
         sentMessages,
-        "Messages that are sent once, if this value is stored. They need `sequence`, and feature " +
-          "level 5.",
+        "Messages that are sent once, if this value is stored. They need `sequence`.",
       ),
       restart_timeout: restartTimeout,
       version,
@@ -324,7 +323,7 @@ export const STEP_ROUTES = {
       signals: optional(list(stepName, MAX_SIGNALS), "The signals that end the wait."),
       refuse_late: optional(
         flag,
-        "Whether the job refuses the `signals` with `job_finished` once this wait has timed out. A later wait for them, or a restart, accepts them again. It needs feature level 9.",
+        "Whether the job refuses the `signals` with `job_finished` once this wait has timed out. A later wait for them, or a restart, accepts them again.",
       ),
       children: optional(
         list(newChild, MAX_SENT_MESSAGES, 0),
@@ -332,11 +331,11 @@ export const STEP_ROUTES = {
       ),
       repairable: optional(
         flag,
-        "Whether the wait goes on while one of the `children` is dead, so that it can be retried. It needs feature level 6.",
+        "Whether the wait goes on while one of the `children` is dead, so that it can be retried.",
       ),
       report_permanent: optional(
         flag,
-        "Like `repairable`, except that a child that its worker rejects ends as dead. It needs feature level 7.",
+        "Like `repairable`, except that a child that its worker rejects ends as dead.",
       ),
       version,
     },
@@ -367,7 +366,7 @@ export const STEP_ROUTES = {
       value: optional(givenJson, "Any JSON value of up to 64 KiB."),
       signal_id: optional(
         text,
-        "With an id, the signal queues behind those of its name, and its repetition has no effect. It needs feature level 8.",
+        "With an id, the signal queues behind those of its name, and its repetition has no effect.",
       ),
       request_id: {
         ...requestId,

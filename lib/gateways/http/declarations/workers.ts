@@ -50,7 +50,6 @@ const MAX_HELD_JOBS = 10_000;
 /** The coordinator gets twice the number, which must be a safe integer too. */
 const MAX_SEQUENCE = 2 ** 52 - 1;
 
-/** Lenient routes ignore a parameter named `from`, so an earlier release would not refuse that name. */
 export const start = optional(
   word("earliest", "latest"),
   "Where the group starts if this request gives it a new topic. A subscription needs it in every request.",
@@ -108,7 +107,7 @@ export const largeValuesHeader = {
 
 export const version = optional(
   integer(1, Number.MAX_SAFE_INTEGER),
-  "The version of the worker's workflow. Give it in every take and every write. It needs feature level 8.",
+  "The version of the worker's workflow. Give it in every take and every write.",
 );
 
 const versionedJob = record("VersionedJob", {
@@ -165,7 +164,7 @@ const error = {
 const identity = {
   worker: optional(
     matching(/^[A-Za-z0-9_-]{16,40}$/, "a random id of 16 to 40 letters, digits, `_` or `-`"),
-    "A random id that the worker chooses at each start, for each topic. It needs feature level 5.",
+    "A random id that the worker chooses at each start, for each topic.",
   ),
   sequence: optional(
     integer(1, MAX_SEQUENCE),
@@ -179,7 +178,7 @@ const identity = {
 const abandoned = {
   abandoned: optional(
     flag,
-    "Whether the job's process died while it ran, which makes it a suspect. It needs feature level 5.",
+    "Whether the job's process died while it ran, which makes it a suspect.",
   ),
 };
 
@@ -277,7 +276,7 @@ export const WORKER_ROUTES = {
       keeps_logs: optional(flag, "True if there are jobs, and the group stores their log lines."),
       stores_large_values: optional(
         flag,
-        "With `Trilog-Knows-Large-Values`, true if a step may return 4 MiB. That needs feature level 9.",
+        "With `Trilog-Knows-Large-Values`, true if a step may return 4 MiB.",
       ),
       repeated: optional(
         flag,

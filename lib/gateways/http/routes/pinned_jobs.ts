@@ -1,6 +1,6 @@
 /**
  * This module lets an HTTP caller pin an address to its partition, because a later topic of the same
- * name reuses the address. It uses headers, which old servers ignore.
+ * name reuses the address.
  */
 
 import { ignoreBecause } from "../../../base/async/ignored_failures.ts";

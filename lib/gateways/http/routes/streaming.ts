@@ -35,8 +35,8 @@ interface Cursor {
   /** The offset of the next message, by partition. */
   readonly offsets: Map<number, number>;
   /**
-   * The id that distinguishes the topic from a deleted topic with the same name. Event ids of
-   * earlier releases lack this part.
+   * The id that distinguishes the topic from a deleted topic with the same name. An event id may
+   * lack this part.
    */
   readonly topicId: string | undefined;
 }

@@ -12,10 +12,8 @@ import {
 import {
   type Delivery,
   IDENTIFIED_PREFIX,
-  identifiedWorkMethod,
   type SettingsUpdate,
   UNCHANGED_SETTINGS,
-  versionedWorkMethod,
   workMethod,
   type WorkRequest,
   type WorkResponse,
@@ -75,13 +73,7 @@ export function sendWorkRequest(
   const partitions = delegatedPartitions(client, exchange.principal, exchange.from);
   const access = { ...partitions, managers: client.managers };
   const coordinator = coordinatorPartitionOf(group);
-  const needsLevel = isIdentified || request.results.some(({ isAbandoned }) => isAbandoned);
-  const method = request.version > 0
-    ? versionedWorkMethod
-    : needsLevel
-    ? identifiedWorkMethod
-    : workMethod;
-  return callCoordinatorPartition(access, coordinator, method, request, bounds, topics);
+  return callCoordinatorPartition(access, coordinator, workMethod, request, bounds, topics);
 }
 
 /** Returns the id of a worker that exists for only one poll. */

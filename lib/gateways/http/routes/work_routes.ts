@@ -1,6 +1,5 @@
 /** This module implements the HTTP routes with which workers lease jobs and report outcomes. */
 
-import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { batched } from "../../../base/collections/batched.ts";
 import { isErrorCode, toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { idempotencyKeyOf } from "../../../protocol/jobs/idempotency_key.ts";
@@ -10,7 +9,6 @@ import {
   bytesOfAllSent,
   childHeaderIn,
   type Delivery,
-  describeWorkMethod,
   exceededLimitOf,
   exceededSendLimit,
   ID_HEADER,
@@ -25,7 +23,6 @@ import {
   type WorkJob,
 } from "../../../protocol/mod.ts";
 import { batchResponse, type ItemResult, singleResponse } from "./batches.ts";
-import { callCoordinatorOf } from "../../../client/connection/coordinators.ts";
 import { MAX_BATCH } from "../schema/declaration.ts";
 import { MAX_WAIT_SECONDS, type WORKER_ROUTES } from "../declarations/workers.ts";
 import type { ApiClient, Exchange, Handlers } from "../exchange.ts";
@@ -76,7 +73,7 @@ export function workHandlers(client: ApiClient): Handlers<typeof WORKER_ROUTES> 
         ? new LongPoll(client, exchange, immediate, worker_name)
         : new IdentifiedPoll(client, exchange, identity, immediate, worker_name);
       const response = await poll.take(Math.min(MAX_BATCH, max), longPollMs(wait_seconds));
-      const retries = response.retries ?? await retriesOf(client, group, response.jobs);
+      const retries = response.retries!;
       return success({
         jobs: response.jobs.map((job) => fieldsOf(job, poll.worker, group, retries)),
         lease_seconds: response.leaseMs / 1_000,
@@ -99,23 +96,6 @@ export function workHandlers(client: ApiClient): Handlers<typeof WORKER_ROUTES> 
     "POST /topics/{topic}/groups/{group}/release": outcomeHandler("release"),
     "POST /topics/{topic}/groups/{group}/reject": outcomeHandler("reject"),
   };
-}
-
-/**
- * A coordinator of an earlier release does not send the group's retries with its jobs. The jobs are
- * leased already, so a failure must not fail the request.
- */
-async function retriesOf(
-  client: ApiClient,
-  group: string,
-  jobs: readonly WorkJob[],
-): Promise<number> {
-  if (jobs.length === 0) return Infinity;
-  return await callCoordinatorOf(client, group, describeWorkMethod, { group }, 1_000)
-    .then(
-      ({ settings }) => settings.retries,
-      ignoreBecause("the jobs are leased already", Infinity),
-    );
 }
 
 /** Returns the time for which a request waits for a job. */

@@ -231,7 +231,7 @@ function jsonWith(numberText?: (token: string) => string): Schema<string> {
 }
 
 /**
- * Returns the text that release 0.5.0 made of a value of {@link json}. Request ids are derived from
+ * Returns a canonical text of a value of {@link json}, which must never change. Request ids are derived from
  * it, so that a request that is repeated on another server during an upgrade is recognised.
  */
 export function comparableJson(text: string): string {

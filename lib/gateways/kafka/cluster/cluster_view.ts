@@ -21,7 +21,6 @@ import {
   metadataMethod,
   nodeNumbersMethod,
   type PartitionMetadata,
-  STORE_FEATURE,
   STORE_PARTITION,
   type TopicMetadata,
 } from "../../../protocol/mod.ts";
@@ -100,10 +99,9 @@ export class ClusterView implements TopicIds {
     const { clock, managers } = this.host;
     const request = { topics: names, consistency: "linearizable" } as const;
     try {
-      const all = await managers.request(metadataMethod, request, MANAGER_TIMEOUT_MS);
-      // Below level 3, a topic with the internal topic's name may belong to a user.
-      const level = this.host.level?.() ?? STORE_FEATURE.since;
-      const metadata = level < STORE_FEATURE.since ? all : withoutStore(all);
+      const metadata = withoutStore(
+        await managers.request(metadataMethod, request, MANAGER_TIMEOUT_MS),
+      );
       this.serveFromCacheUntilMs = -Infinity;
       this.updateCache(metadata, names);
       await this.fetchNodeIds(metadata.brokers);
@@ -195,8 +193,7 @@ export class ClusterView implements TopicIds {
   nodes({ brokers }: ClusterMetadata, origin?: ClientOrigin): KafkaNode[] {
     return brokers.map((broker) => {
       const { id, address, rack, alive, replicaId } = broker;
-      // Below feature level 3, the managers store no public addresses. This broker therefore takes
-      // its own public address from its configuration.
+      // The managers may not have this broker's current public address yet.
       const { publicAddress } = id === this.host.name ? this.host.addresses() : broker;
       const announced = origin ? announcedAddress({ address, publicAddress }, origin) : address;
       const { hostname: host, port } = parseAddress(announced);

@@ -3,7 +3,6 @@
  * Kafka release from `metadata.version`.
  */
 
-import { FIRST_LEVEL } from "../../../base/stored_levels.ts";
 import type { KafkaResponse } from "../messages/mod.ts";
 
 /**
@@ -17,23 +16,19 @@ const FEATURES = Object.entries({
   "share.version": 1,
 });
 
-/**
- * Returns the features of a cluster at a feature level, which also serves as their epoch. At the
- * first level, the cluster does not offer the requests that these features stand for.
- */
-export function featuresAt(level: number): Partial<KafkaResponse<"ApiVersions">> {
-  if (level <= FIRST_LEVEL) return {};
-  return {
-    supportedFeatures: FEATURES.map(([name, value]) => ({
-      name,
-      minVersion: value,
-      maxVersion: value,
-    })),
-    finalizedFeaturesEpoch: level,
-    finalizedFeatures: FEATURES.map(([name, value]) => ({
-      name,
-      minVersionLevel: value,
-      maxVersionLevel: value,
-    })),
-  };
-}
+/** Clients ignore features with a lower epoch than they have seen, and 0.10.0 reports 9. */
+const FEATURES_EPOCH = 9;
+
+export const FEATURE_FIELDS: Partial<KafkaResponse<"ApiVersions">> = {
+  supportedFeatures: FEATURES.map(([name, value]) => ({
+    name,
+    minVersion: value,
+    maxVersion: value,
+  })),
+  finalizedFeaturesEpoch: FEATURES_EPOCH,
+  finalizedFeatures: FEATURES.map(([name, value]) => ({
+    name,
+    minVersionLevel: value,
+    maxVersionLevel: value,
+  })),
+};

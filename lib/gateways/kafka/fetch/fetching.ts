@@ -30,7 +30,7 @@ import type {
 } from "./fetch_session.ts";
 import { FetchSessions } from "./fetch_sessions.ts";
 import type { KafkaHost } from "../host.ts";
-import { EpochCheck, reportsCurrentTerm } from "../cluster/leader_epochs.ts";
+import { EpochCheck } from "../cluster/leader_epochs.ts";
 import { clientDisconnected, mapPartitions } from "../time_slicing.ts";
 import { BatchConverter, needsConversion } from "./portable_batches.ts";
 import { partitionFor, topicNameOf } from "../produce/producing.ts";
@@ -95,7 +95,7 @@ export function fetchHandler(host: KafkaHost, unreadResponses: UnreadResponses):
     });
     if (readers.some(needsConversion)) await converter.convert(readers, maxBytes, signal);
     host.metrics?.recordFetch(readers.flatMap(({ batches }) => batches));
-    const responses = topics.map((topic) => topicResponse(host, topic, context));
+    const responses = topics.map((topic) => topicResponse(topic, context));
     if (session === null) {
       return { responses: responses.filter(({ partitions }) => partitions.length > 0) };
     }
@@ -243,7 +243,6 @@ function barrierFor(partition: ServedPartition, offset: number): Promise<unknown
 }
 
 function topicResponse(
-  host: KafkaHost,
   { topic, topicId, partitions }: RequestedTopic,
   context: RequestContext,
 ): TopicResponse {
@@ -258,12 +257,11 @@ function topicResponse(
   return {
     topic,
     topicId,
-    partitions: partitions.map((requested) => partitionResponse(host, requested, context)),
+    partitions: partitions.map((requested) => partitionResponse(requested, context)),
   };
 }
 
 function partitionResponse(
-  host: KafkaHost,
   { request, outcome }: RequestedPartition,
   { clientId, peer, version, buffersToRelease }: RequestContext,
 ): PartitionResponse {
@@ -276,9 +274,7 @@ function partitionResponse(
   if (nextOffset > fetchOffset && !peer.signal.aborted) {
     trace.recordFetched(fetchOffset, nextOffset, clientId ?? "", peer.host);
   }
-  if (batches.length > 0 && reportsCurrentTerm(host, outcome.partition)) {
-    for (const batch of batches) patchLeaderEpoch(batch, replica.raft.term);
-  }
+  for (const batch of batches) patchLeaderEpoch(batch, replica.raft.term);
   for (const batch of batches) buffersToRelease?.push(batch);
   let records = isGap(outcome, fetchOffset)
     ? [emptyBatch(fetchOffset, outcome.end, replica.raft.term)]

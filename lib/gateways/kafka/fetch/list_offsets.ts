@@ -11,7 +11,7 @@ import type { ServedPartition } from "../../../broker/served_partition.ts";
 import type { Handlers } from "../dispatcher.ts";
 import { kafkaError, readErrorCodeOf } from "../wire/error_codes.ts";
 import type { KafkaHost } from "../host.ts";
-import { epochAt, EpochCheck, NO_EPOCH } from "../cluster/leader_epochs.ts";
+import { EpochCheck, NO_EPOCH } from "../cluster/leader_epochs.ts";
 import { mapPartitions } from "../time_slicing.ts";
 import { isolationOf } from "./fetching.ts";
 import { partitionFor } from "../produce/producing.ts";
@@ -44,7 +44,7 @@ export function offsetHandlers(host: KafkaHost): Handlers {
         try {
           const partition = partitionFor(host, context, "consume", name, partitionIndex);
           await epochCheck.require(context.peer, partition, requested.currentLeaderEpoch);
-          const found = await findOffset(host, partition, timestamp, isolationOf(isolationLevel));
+          const found = await findOffset(partition, timestamp, isolationOf(isolationLevel));
           const oldStyleOffsets = found.offset === undefined ? [] : [found.offset];
           return { partitionIndex, errorCode: kafkaError.none, oldStyleOffsets, ...found };
         } catch (thrown) {
@@ -75,7 +75,6 @@ export function offsetHandlers(host: KafkaHost): Handlers {
  * The result is empty if there is no such message.
  */
 async function findOffset(
-  host: KafkaHost,
   partition: ServedPartition,
   timestamp: number,
   isolation: Isolation,
@@ -87,7 +86,7 @@ async function findOffset(
   const isGreatestTimestamp = timestamp === GREATEST_TIMESTAMP;
   const timeMs = isGreatestTimestamp ? machine.latestTimestampMs : timestamp;
   const { offset } = await listOffsets(partition, { raftGroupId, epoch, at, timeMs }, isolation);
-  const leaderEpoch = epochAt(host, partition, offset);
+  const leaderEpoch = partition.replica.raft.term;
   if (at !== "time") return { offset, leaderEpoch };
   const found = timestampAt(partition, offset, isolation);
   return found === null ? {} : { offset, timestamp: found, leaderEpoch };

@@ -22,7 +22,6 @@ import {
   mayConsume,
   REQUEST_TIMEOUT_MS,
   requestCoordinator,
-  supportsMigration,
   topicsIn,
 } from "./host.ts";
 
@@ -117,7 +116,6 @@ const CONSUMER_MEMBER = 1;
 
 /** Returns the ids of the members that use the classic protocol. Only they have metadata. */
 async function classicMembersOf(host: GroupsHost, group: string): Promise<Set<string>> {
-  if (!supportsMigration(host)) return new Set();
   const request = { groups: [group] };
   const { groups: [view] } = await host.groups.request(
     kafkaGroupsMethod,

@@ -47,7 +47,7 @@ export async function forwardInOrder(
       ticket,
     });
   try {
-    const response = await withTicket(host, context, subject, operation, forward, true);
+    const response = await withTicket(context, subject, operation, forward, true);
     for (const [index, error] of response.errors.entries()) {
       if (error === null) order?.recordStored(attempt, offsets[index]);
     }

@@ -9,7 +9,6 @@ import { isValidName } from "../../../base/limits.ts";
 import type { TransactionalOffset } from "../../../protocol/mod.ts";
 import type { Handler, RequestContext } from "../dispatcher.ts";
 import type { KafkaRequest } from "../messages/mod.ts";
-import { usesTickets } from "../transactions/coordinator_tickets.ts";
 import { whyNoTransaction } from "../transactions/producer_errors.ts";
 import { kafkaError, type KafkaErrorCode } from "../wire/error_codes.ts";
 import { currentGrants } from "./consumer_commits.ts";
@@ -47,7 +46,7 @@ export function transactionalOffsetsHandler(host: CommitsHost): Handler<"TxnOffs
       name: topic.name,
       partitions: await prepareCommits(host, request.groupId, topic, memberGenerations, context),
     })));
-    const memberId = memberGenerations !== null && usesTickets(host) ? request.memberId : null;
+    const memberId = memberGenerations !== null ? request.memberId : null;
     const commits = topics.flatMap(({ partitions }) => partitions);
     await storeOffsets(host, request, memberId, commits, context);
     const fenced = commits.filter(({ offset, errorCode }) =>
@@ -91,7 +90,7 @@ async function prepareCommits(
       const { generation, born, member = "" } = commitGeneration;
       const partitionRef = { topic, partition: partitionIndex, raftGroupId };
       const offset = committedOffset < 0 ? null : committedOffset;
-      const toStore = { offset, metadata, leaderEpoch: leaderEpochOf(host, partition) };
+      const toStore = { offset, metadata, leaderEpoch: leaderEpochOf(partition) };
       const errorCode = kafkaError.none;
       return {
         partitionIndex,

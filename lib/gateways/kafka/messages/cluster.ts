@@ -8,7 +8,6 @@ export const ApiVersions = api({
   key: 18,
   versions: [0, 5],
   flexibleFrom: 3,
-  atLevel1: [0, 3],
   request: {
     clientSoftwareName: t.since(3, t.string, ""),
     clientSoftwareVersion: t.since(3, t.string, ""),
@@ -38,7 +37,6 @@ export const Metadata = api({
   key: 3,
   versions: [0, 13],
   flexibleFrom: 9,
-  atLevel1: [0, 8],
   request: {
     /** To request all topics, version 0 sends an empty list and later versions send null. */
     topics: t.nullable(
@@ -91,7 +89,6 @@ export const DescribeCluster = api({
   key: 60,
   versions: [0, 2],
   flexibleFrom: 0,
-  atLevel1: [0, 0],
   request: {
     includeClusterAuthorizedOperations: t.bool,
     endpointType,

@@ -22,7 +22,6 @@ export const FindCoordinator = api({
   key: 10,
   versions: [0, 6],
   flexibleFrom: 3,
-  atLevel1: [0, 2],
   request: {
     key: t.within(0, 3, t.string, ""),
     keyType: t.since(1, t.int8, 0),
@@ -56,7 +55,6 @@ export const JoinGroup = api({
   key: 11,
   versions: [0, 9],
   flexibleFrom: 6,
-  atLevel1: [0, 5],
   request: {
     groupId: t.string,
     sessionTimeoutMs: t.int32,
@@ -94,7 +92,6 @@ export const SyncGroup = api({
   key: 14,
   versions: [0, 5],
   flexibleFrom: 4,
-  atLevel1: [0, 3],
   request: {
     ...memberFields(3),
     ...protocolInUse,
@@ -112,7 +109,6 @@ export const Heartbeat = api({
   key: 12,
   versions: [0, 4],
   flexibleFrom: 4,
-  atLevel1: [0, 3],
   request: memberFields(3),
   response: { throttleTimeMs: t.since(1, t.int32, 0), errorCode: t.int16 },
 });
@@ -121,7 +117,6 @@ export const LeaveGroup = api({
   key: 13,
   versions: [0, 5],
   flexibleFrom: 4,
-  atLevel1: [0, 3],
   request: {
     groupId: t.string,
     memberId: t.within(0, 2, t.string, ""),
@@ -150,7 +145,6 @@ export const OffsetCommit = api({
   key: 8,
   versions: [1, 10],
   flexibleFrom: 8,
-  atLevel1: [2, 7],
   request: {
     ...memberFields(7),
     retentionTimeMs: t.within(2, 4, t.int64, -1),
@@ -187,7 +181,6 @@ export const OffsetFetch = api({
   key: 9,
   versions: [1, 10],
   flexibleFrom: 6,
-  atLevel1: [1, 5],
   request: {
     groupId: t.within(0, 7, t.string, ""),
     /** Null requests all partitions for which the group has an offset. */
@@ -229,7 +222,6 @@ export const DescribeGroups = api({
   key: 15,
   versions: [0, 6],
   flexibleFrom: 5,
-  atLevel1: [0, 4],
   request: { groups: t.array(t.string), includeAuthorizedOperations: t.since(3, t.bool, false) },
   response: {
     throttleTimeMs: t.since(1, t.int32, 0),
@@ -257,7 +249,6 @@ export const ListGroups = api({
   key: 16,
   versions: [0, 5],
   flexibleFrom: 3,
-  atLevel1: [0, 2],
   request: {
     statesFilter: t.since(4, t.array(t.string), []),
     typesFilter: t.since(5, t.array(t.string), []),
@@ -278,7 +269,6 @@ export const DeleteGroups = api({
   key: 42,
   versions: [0, 3],
   flexibleFrom: 2,
-  atLevel1: [0, 1],
   request: { groupsNames: t.array(t.string) },
   response: {
     throttleTimeMs,
@@ -293,7 +283,6 @@ export const DeleteGroups = api({
 export const OffsetDelete = api({
   key: 47,
   versions: [0, 0],
-  atLevel1: [0, 0],
   request: {
     groupId: t.string,
     topics: t.array({ name: t.string, partitions: t.array({ partitionIndex: t.int32 }) }),

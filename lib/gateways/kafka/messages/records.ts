@@ -19,7 +19,6 @@ export const Produce = api({
   key: 0,
   versions: [0, 13],
   flexibleFrom: 9,
-  atLevel1: [0, 7],
   request: {
     transactionalId: t.since(3, t.nullable(t.string), null),
     acks: t.int16,
@@ -70,7 +69,6 @@ export const Fetch = api({
   key: 1,
   versions: [4, 18],
   flexibleFrom: 12,
-  atLevel1: [4, 11],
   request: {
     replicaId: t.within(0, 14, t.int32, -1),
     maxWaitMs: t.int32,
@@ -125,7 +123,6 @@ export const ListOffsets = api({
   key: 2,
   versions: [0, 11],
   flexibleFrom: 6,
-  atLevel1: [0, 4],
   request: {
     replicaId: t.optional(t.int32, -1),
     isolationLevel: t.since(2, t.int8, 0),
@@ -160,7 +157,6 @@ export const OffsetForLeaderEpoch = api({
   key: 23,
   versions: [0, 4],
   flexibleFrom: 4,
-  atLevel1: [0, 3],
   request: {
     replicaId: t.since(3, t.int32, -2),
     topics: t.array({
@@ -187,7 +183,6 @@ export const InitProducerId = api({
   // Version 6 is omitted because Kafka may still change it, and Kafka's own clients do not use it.
   versions: [0, 5],
   flexibleFrom: 2,
-  atLevel1: [0, 1],
   request: {
     transactionalId: t.nullable(t.string),
     transactionTimeoutMs: t.int32,
@@ -206,7 +201,6 @@ export const DeleteRecords = api({
   key: 21,
   versions: [0, 2],
   flexibleFrom: 2,
-  atLevel1: [0, 1],
   request: {
     topics: t.array({
       name: t.string,

@@ -115,7 +115,6 @@ export const DeleteAcls = api({
 export const SaslHandshake = api({
   key: 17,
   versions: [0, 1],
-  atLevel1: [0, 1],
   request: { mechanism: t.string },
   response: { errorCode: t.int16, mechanisms: t.array(t.string) },
 });
@@ -124,7 +123,6 @@ export const SaslAuthenticate = api({
   key: 36,
   versions: [0, 2],
   flexibleFrom: 2,
-  atLevel1: [0, 1],
   request: { authBytes: t.bytes },
   response: {
     ...outcome,

@@ -21,7 +21,6 @@ export const CreateTopics = api({
   key: 19,
   versions: [0, 7],
   flexibleFrom: 5,
-  atLevel1: [0, 4],
   request: changeRequest({
     numPartitions: t.int32,
     replicationFactor: t.int16,
@@ -56,7 +55,6 @@ export const DeleteTopics = api({
   key: 20,
   versions: [0, 6],
   flexibleFrom: 4,
-  atLevel1: [0, 3],
   request: {
     topics: t.since(6, t.array({ name: t.nullable(t.string), topicId: t.uuid }), []),
     topicNames: t.within(0, 5, t.array(t.string), []),
@@ -77,7 +75,6 @@ export const CreatePartitions = api({
   key: 37,
   versions: [0, 3],
   flexibleFrom: 2,
-  atLevel1: [0, 1],
   request: changeRequest({
     /** The total number of partitions that the topic should have. */
     count: t.int32,
@@ -129,7 +126,6 @@ export const DescribeTopicPartitions = api({
 export const DescribeConfigs = api({
   key: 32,
   versions: [0, 4],
-  atLevel1: [0, 2],
   flexibleFrom: 4,
   request: {
     resources: t.array({
@@ -193,7 +189,6 @@ export const AlterConfigs = api({
   key: 33,
   versions: [0, 2],
   flexibleFrom: 2,
-  atLevel1: [0, 1],
   request: alterRequest({ name: t.string, value: t.nullable(t.string) }),
   response: alterResponse,
 });
@@ -202,7 +197,6 @@ export const IncrementalAlterConfigs = api({
   key: 44,
   versions: [0, 1],
   flexibleFrom: 1,
-  atLevel1: [0, 0],
   request: alterRequest({ name: t.string, configOperation: t.int8, value: t.nullable(t.string) }),
   response: alterResponse,
 });

@@ -1,27 +1,16 @@
 /**
  * This module appends the batches of Kafka clients. A large batch takes many event-loop turns.
  * Meanwhile, later batches from the same connection to the same partition wait, which preserves
- * their order. A cluster below feature level 3 cannot store large batches. It splits those that are
- * large only when they are decompressed.
+ * their order.
  */
 
-import { type Clock, sleep } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { KeyedMutex } from "../../../base/async/keyed_mutex.ts";
-import type { Principal } from "../../../protocol/access/access.ts";
-import { type BatchHeader, readBatchHeader } from "../../../protocol/batch/batch_header.ts";
-import { isSplittable, splitBatch } from "../../../protocol/batch/split.ts";
 import type { BatchTicket } from "../../../broker/produce/batch_tickets.ts";
-import { isTooLarge, type LargeBatchRule } from "../../../broker/produce/large_batches.ts";
-import {
-  appendChecked,
-  appendLarge,
-  checkUnlessLarge,
-  requireKeys,
-} from "../../../broker/produce/producing.ts";
+import type { LargeBatchRule } from "../../../broker/produce/large_batches.ts";
+import { appendChecked, appendLarge, checkUnlessLarge } from "../../../broker/produce/producing.ts";
 import type { ServedPartition } from "../../../broker/served_partition.ts";
 import type { KafkaPeer } from "../dispatcher.ts";
-import { clientDisconnected } from "../time_slicing.ts";
 
 /**
  * The maximum number of large batches, and batches that wait behind them, over all connections.
@@ -37,11 +26,7 @@ type AppendResult = Awaited<ReturnType<typeof appendChecked>>;
 export class LargeBatches {
   /** The queues of waiting batches, by connection and Raft group id. */
   private readonly queues = new WeakMap<KafkaPeer, KeyedMutex<string>>();
-  /** Only one batch is split at a time, because splitting holds all its records in memory. */
-  private readonly splitMutex = new KeyedMutex<"split">(MAX_WAITING_BATCHES);
   private waitingBatchCount = 0;
-
-  constructor(private readonly clock: Clock) {}
 
   /**
    * Appends one batch and resolves when it is committed. A batch that does not have to wait is
@@ -61,7 +46,7 @@ export class LargeBatches {
     const sender = peer.login.principal;
     const mustWait = this.queues.get(peer)?.has(raftGroupId) === true;
     try {
-      const header = mustWait ? null : validateUnsplit(partition, batch);
+      const header = mustWait ? null : checkUnlessLarge(partition, batch);
       if (header !== null) {
         return appendChecked(partition, { batch, acks: "quorum" }, header, sender, ticket);
       }
@@ -69,13 +54,11 @@ export class LargeBatches {
       return Promise.reject(thrown);
     }
     return this.enqueue(peer, raftGroupId, () => {
-      const header = mustWait ? validateUnsplit(partition, batch) : null;
+      const header = mustWait ? checkUnlessLarge(partition, batch) : null;
       if (header !== null) {
         return appendChecked(partition, { batch, acks: "quorum" }, header, sender, ticket);
       }
-      return partition.largeBatches.areSupported
-        ? appendLarge(partition, batch, sender, source, signal, ticket, rule)
-        : this.split(partition, batch, sender, signal, rule);
+      return appendLarge(partition, batch, sender, source, signal, ticket, rule);
     });
   }
 
@@ -93,44 +76,5 @@ export class LargeBatches {
     this.queues.set(peer, queues);
     this.waitingBatchCount += 1;
     return await queues.run(raftGroupId, run).finally(() => this.waitingBatchCount -= 1);
-  }
-
-  /** Splits a batch and proposes all parts together, so that they are adjacent in the log. */
-  private async split(
-    partition: ServedPartition,
-    batch: Uint8Array,
-    sender: Principal | null,
-    signal: AbortSignal | null,
-    rule: LargeBatchRule | null,
-  ): Promise<AppendResult> {
-    const yieldToEventLoop = async () => {
-      await sleep(this.clock, 0);
-      if (signal?.aborted) throw clientDisconnected("produce");
-    };
-    const parts = await this.splitMutex.run("split", async () => {
-      await yieldToEventLoop();
-      const parts = await splitBatch(batch, yieldToEventLoop);
-      if (rule === null) return parts;
-      for (const [at, part] of parts.entries()) parts[at] = await rule(part, yieldToEventLoop);
-      return parts;
-    });
-    partition.requireLeader("produce to");
-    for (const part of parts) requireKeys(partition, part);
-    const results = parts.map((part) =>
-      appendChecked(partition, { batch: part, acks: "quorum" }, readBatchHeader(part), sender)
-    );
-    return (await Promise.all(results))[0];
-  }
-}
-
-/**
- * Validates a batch. Returns its header if it fits into one log entry, or null if it is large.
- */
-function validateUnsplit(partition: ServedPartition, batch: Uint8Array): BatchHeader | null {
-  try {
-    return checkUnlessLarge(partition, batch);
-  } catch (thrown) {
-    if (isTooLarge(thrown) && isSplittable(batch)) return null;
-    throw thrown;
   }
 }

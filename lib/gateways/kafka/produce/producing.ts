@@ -1,8 +1,7 @@
 /**
- * This module handles Produce. Batches are appended unchanged, with three exceptions. The message
- * sets of old clients are converted to batches, `LogAppendTime` replaces timestamps
- * (`topic_rules.ts`), and below feature level 3 large compressed batches are split
- * (`large_batches.ts`).
+ * This module handles Produce. Batches are appended unchanged, with two exceptions. The message
+ * sets of old clients are converted to batches, and `LogAppendTime` replaces timestamps
+ * (`topic_rules.ts`).
  */
 
 import { EMPTY_BYTES, viewOf } from "../../../base/encoding/bytes.ts";
@@ -81,7 +80,7 @@ interface ProduceState {
  * order.
  */
 export function produceHandler(host: KafkaHost, configs: TopicConfigs): Handler<"Produce"> {
-  const batches = new LargeBatches(host.clock);
+  const batches = new LargeBatches();
   const unrecorded = new UnrecordedBatches(host.clock);
   const shared = { host, configs, batches, unrecorded, gaps: new SequenceGaps(host.clock) };
   return async (request, context) => {

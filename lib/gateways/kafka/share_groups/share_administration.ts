@@ -320,7 +320,7 @@ async function requireShareGroup(
     const message = `Cannot find share group ${groupId}: it does not exist`;
     throw new KafkaRefusal(kafkaError.groupIdNotFound, message);
   }
-  // A coordinator of an earlier release does not check the permissions.
+  // The coordinator also answers a user who may only inspect the topics.
   if (!mayConsume(context, found.lanes.map(({ topic }) => topic))) throw permissionError(groupId);
   return found;
 }

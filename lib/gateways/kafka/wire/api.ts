@@ -10,12 +10,6 @@ export interface Api<Request extends Type<unknown, never>, Response extends Type
   /** The inclusive range of supported versions. */
   readonly versions: readonly [from: number, to: number];
   /**
-   * The versions that are offered while the cluster is at feature level 1. Brokers of the first
-   * release may still be running at that level, and a client must see the same range at every
-   * broker. The field is absent if the API requires feature level 2.
-   */
-  readonly atLevel1?: readonly [from: number, to: number];
-  /**
    * The first flexible version (KIP-482). The field is absent if no supported version is flexible.
    */
   readonly flexibleFrom?: number;

@@ -8,7 +8,6 @@ import {
   createConfiguredTopicMethod,
   deleteTopicMethod,
   isForeignGroupError,
-  requireTopicDeletable,
   UNTIL_DONE,
 } from "../../../protocol/mod.ts";
 import type { Action, ActionContext, Input } from "../action.ts";
@@ -52,7 +51,7 @@ export const createQueue: Action<"CreateQueue"> = async (input, context) => {
     const changes = consistentChanges(attributes, existing?.attributes ?? {});
     const values = { ...changes, ...Tags && { Tags }, CreatedTimestamp: timestampOf(context) };
     // Remove what remains of a deleted queue with this name. This call fails if a foreign group has
-    // the name or the feature level is too low for SQS, so no unusable queue is created.
+    // the name, so no unusable queue is created.
     const settings = { name, isFifo: false, retentionMs: 0, redrive: null };
     await new SqsQueue(context.client, settings, context.received).remove();
     if (existing !== undefined) {
@@ -114,12 +113,7 @@ export const deleteQueue: Action<"DeleteQueue"> = async ({ QueueUrl }, context) 
   const name = authorizedName(context, "admin", nameInUrl(QueueUrl));
   const serverQueues = queuesOf(context);
   await serverQueues.change(name, async (catalog) => {
-    const queue = existingQueue(catalog, name);
-    const messages = messagesOf(context, queue);
-    // The managers wait for dead letters too, but up to 0.6.0 they skip a silent coordinator.
-    if (queue.redrive !== null) {
-      requireTopicDeletable(`delete queue ${name}`, await messages.flushDeadLetters(), 0);
-    }
+    const messages = messagesOf(context, existingQueue(catalog, name));
     const request = { requestId: client.newRequestId(), name };
     await managers.request(deleteTopicMethod, request, REQUEST_MS);
     // The queue is deleted even if these calls fail. Any state that remains is removed when a queue

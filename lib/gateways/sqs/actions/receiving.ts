@@ -38,7 +38,7 @@ export const receiveMessage: Action<"ReceiveMessage"> = async (input, context) =
   const visibilityMs = Number(VisibilityTimeout ?? queue.attributes.VisibilityTimeout) * 1_000;
   const waitMs = Number(WaitTimeSeconds ?? queue.attributes.ReceiveMessageWaitTimeSeconds) * 1_000;
   const options = { maxMessages: MaxNumberOfMessages, visibilityMs, attemptId };
-  // A coordinator of an earlier release adopts the attributes in a request, and they may change while a poll is held.
+  // The queue may be deleted or changed while a poll is held.
   const forward = async (waitMs: number, signal: AbortSignal) =>
     messagesOf(context, await queuesOf(context).recent(queue.name))
       .receive({ ...options, waitMs, signal });

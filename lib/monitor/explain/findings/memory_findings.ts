@@ -14,7 +14,7 @@ const SHARES: Readonly<Record<string, readonly [what: string, refused: string, a
 };
 const WHOLE_PROCESS = ["", "new messages and keys", "give it fewer queues and connections"];
 
-/** A server of an earlier release and a separate manager report no memory. */
+/** A separate manager reports no memory. */
 export function memoryUsageIn(families: readonly MetricFamily[]): MemoryUsage | undefined {
   const samplesOf = (metric: string) => families.find(({ name }) => name === metric)?.samples ?? [];
   const [budget] = samplesOf("trilog_memory_budget_bytes");

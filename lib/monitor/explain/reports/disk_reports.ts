@@ -8,7 +8,7 @@ export interface DiskUsage {
   readonly firstBroker?: string | undefined;
   /** Whether the broker refuses any new messages. */
   readonly isFull: boolean;
-  /** The last of the writers that it refuses. Releases up to 0.8.0 refuse all or none. */
+  /** The last of the writers that it refuses, if there is any. */
   readonly lastRefused?: Writer | undefined;
   readonly marginBytes: number;
   /** The space that must be freed before the margin begins. */
@@ -17,7 +17,7 @@ export interface DiskUsage {
   readonly forecast?: { readonly seconds: number; readonly topic: string } | undefined;
   /** The topic that has taken most of the space that the disk has lost last. */
   readonly growingTopic?: string | undefined;
-  /** Release 0.9.0 reports only this topic, whose replicas may merely have been copied to the disk. */
+  /** The topic that has grown most. Its replicas may merely have been copied to the disk. */
   readonly enlargedTopic?: string | undefined;
   /** For the partitions that the broker leads, a size limit that frees space, or 0 if none does. */
   readonly freeingLimits: readonly {

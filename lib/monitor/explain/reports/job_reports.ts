@@ -52,7 +52,7 @@ export interface QueueReport {
   /** How long jobs have waited behind the same running jobs of their key, in a group without a timeout. */
   readonly keyHeldMs: number;
   /** The age of the group, or null if its server does not report it. */
-  readonly groupAgeMs: number | null;
+  readonly groupAgeMs: number;
   /** The number of stored results of the whole group. */
   readonly results: number;
   /**
@@ -210,7 +210,6 @@ export function jobReportsIn(server: string, families: readonly MetricFamily[]):
 
 function queueValues(valueOf: (name: string, ...labels: string[]) => number | undefined) {
   const unthrottled = valueOf("_unthrottled_seconds");
-  const groupAge = valueOf("_group_age_seconds");
   const inState = (state: string) => valueOf("", "state", state) ?? 0;
   return {
     isPaused: valueOf("_paused") === 1,
@@ -229,7 +228,7 @@ function queueValues(valueOf: (name: string, ...labels: string[]) => number | un
     oldestReadyMs: (valueOf("_oldest_ready_seconds") ?? 0) * 1_000,
     unthrottledMs: unthrottled === undefined ? null : unthrottled * 1_000,
     keyHeldMs: (valueOf("_key_held_seconds") ?? 0) * 1_000,
-    groupAgeMs: groupAge === undefined ? null : groupAge * 1_000,
+    groupAgeMs: (valueOf("_group_age_seconds") ?? Infinity) * 1_000,
     stuckKeyMs: (valueOf("_stuck_key_seconds") ?? 0) * 1_000,
     sinceDeathMs: (valueOf("_since_death_seconds") ?? Infinity) * 1_000,
     sinceRequestMs: (valueOf("_since_request_seconds") ?? Infinity) * 1_000,

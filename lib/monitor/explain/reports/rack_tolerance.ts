@@ -98,7 +98,7 @@ function adviceFor(status: ClusterStatus, stopped: readonly string[]): string {
     return "Start or remove the servers that are down";
   }
   if (stopped.every((part) => part === MANAGERS)) {
-    return "Wait for their votes to move, and upgrade any server that is older than 0.7.0";
+    return "Wait for their votes to move";
   }
   return "If no replicas are moving, run `trilog cluster rebalance`";
 }

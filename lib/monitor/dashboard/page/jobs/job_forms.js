@@ -2,7 +2,7 @@
 // returns the message that tells the user what happened.
 
 import { html, useRef } from "../preact.js";
-import { callApi, store } from "../store.js";
+import { callApi } from "../store.js";
 import { options } from "../shared/components.js";
 import { formatInteger, linkTo } from "../shared/formatters.js";
 import { Dialog, Field } from "../shared/dialog.js";
@@ -37,10 +37,6 @@ function Choice({ name, isChosen = false, children }) {
 const SKIP_REPORTED = "skip reported";
 
 export function SkipReportedChoice() {
-  if (store.entries.get("cluster")?.cannotSkipReported) {
-    return html`<p>This includes children whose parents already know that they failed, and may have
-      compensated for them. Leaving them out needs feature level 7.</p>`;
-  }
   return html`
     <${Choice} name=${SKIP_REPORTED}
       isChosen>Leave out the children whose parents already know that they failed.<//>
