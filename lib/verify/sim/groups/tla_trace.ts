@@ -14,7 +14,8 @@
  *
  * The implementation maps to the specification's actions as follows:
  * - A campaign is Timeout, followed by RequestVote(i, i) and both of its handlers.
- * - Winning an election is BecomeLeader, followed by a ClientRequest for the no-op.
+ * - Winning an election is BecomeLeader, followed by a ClientRequest for the no-op. If the leader
+ *   raises the feature level, a ClientRequest for a membership with the same members comes first.
  * - A message with several entries is one AppendEntries and its handler per entry.
  * - Acknowledgements are HandleAppendEntriesResponse, followed by AdvanceCommitIndex.
  * - Pre-votes, read index requests, leadership transfers and their responses have no action, but

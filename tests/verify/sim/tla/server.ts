@@ -62,7 +62,7 @@ export class SpecServer {
     if ("sequence" in input) this.disk.synced(input.sequence, this.world.committed);
     if ("message" in input) this.receive(input.message, event);
     if (event.currentTerm === this.term + 1 && event.state === "Candidate") this.timeout();
-    if (this.state === "Candidate" && event.state === "Leader") this.becomeLeader();
+    if (this.state === "Candidate" && event.state === "Leader") this.becomeLeader(event);
     if ("value" in input && event.last[0] === this.log.length + 1) this.clientRequest(input.value);
     if (this.state === "Leader" && event.commitIndex > this.commit) {
       this.advanceCommitIndex(event.commitIndex);
@@ -116,7 +116,7 @@ export class SpecServer {
     this.vote = candidate;
   }
 
-  private becomeLeader(): void {
+  private becomeLeader({ last: [lastIndex] }: Step): void {
     const { leaders } = this.world;
     const voters = [...this.votesGranted];
     requireAllowed(
@@ -129,6 +129,8 @@ export class SpecServer {
     this.state = "Leader";
     this.matchIndex.clear();
     this.world.countAction("BecomeLeader");
+    // A leader that raises the feature level does so before its no-op.
+    if (lastIndex === this.log.length + 2) this.clientRequest("membership");
     this.clientRequest("noop");
   }
 
