@@ -5,7 +5,6 @@
  * `error_descriptions.ts`.
  */
 
-import { releasedSubcode } from "./compat/released_subcodes.ts";
 import { type ErrorSubcode, knownSubcode } from "./error_subcodes.ts";
 import {
   Sentence,
@@ -15,7 +14,6 @@ import {
   type WireSentence,
 } from "./text/sentence.ts";
 import type { Wording } from "./text/phrases.ts";
-import { releasedSentence } from "./compat/released_phrases.ts";
 
 /**
  * The error codes. If the outcome is `certain`, the request had no effect and never will. If it is
@@ -310,26 +308,17 @@ export interface ErrorAnnex {
   readonly phrases: WireSentence;
 }
 
-/**
- * Returns the message of an error as a server sends it. It may quote the frozen refusal of a state
- * machine, whose phrases are found here, so that no client has to search for them.
- */
-export function outgoingSentence(error: TrilogError): Sentence {
-  return releasedSentence(sentenceOf(error));
-}
-
 export function errorAnnex(error: TrilogError): ErrorAnnex {
-  const message = outgoingSentence(error);
+  const message = sentenceOf(error);
   return {
-    subcode: error.subcode ?? releasedSubcode(error.code, error.message) ?? null,
+    subcode: error.subcode ?? null,
     phrases: message.hasPhrases ? sentenceToWire(message) : [],
   };
 }
 
 /**
- * Converts the wire form and the parts of its annex to an error. Earlier servers and released
- * formats lack those parts, so their text is searched instead. An unknown code from a newer peer
- * becomes `internal`.
+ * Converts the wire form and the parts of its annex to an error. An unknown code from a newer
+ * peer becomes `internal`.
  */
 export function errorFromWire(
   wire: WireError,
@@ -338,12 +327,11 @@ export function errorFromWire(
 ): TrilogError {
   const [code, text, retryable, leader] = wire;
   const sent = sentenceFromWire(phrases);
-  const message = sent === null ? releasedSentence(text) : String(sent) === text ? sent : text;
-  const hasAnnex = subcode !== null || sent !== null;
+  const message = sent !== null && String(sent) === text ? sent : text;
   return new TrilogError(isErrorCode(code) ? code : "internal", message, {
     retryable,
     leader: leader ?? undefined,
     answered: true,
-    subcode: hasAnnex ? knownSubcode(subcode) : releasedSubcode(code, text),
+    subcode: knownSubcode(subcode),
   });
 }

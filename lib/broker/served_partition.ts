@@ -31,6 +31,8 @@ import { Trace } from "./monitoring/tracing.ts";
 import { type PartitionIdentity, ServedReplica } from "../partition/replica/served_replica.ts";
 import type { TableBytes } from "../base/load/memory_budget.ts";
 import { DeferredEntries } from "./fetch/deferred_entries.ts";
+import { sentence } from "../base/text/sentence.ts";
+import { partitionNoun } from "../protocol/nouns.ts";
 
 /** The handler of a method that addresses one partition. */
 export type PartitionHandler<M> = (
@@ -181,11 +183,17 @@ export class ServedPartition extends ServedReplica {
   requireOpen(action: string): void {
     if (this.machine.endOffset < this.firstOffset) {
       this.advanceToFirstOffset();
-      throw new TrilogError("unavailable", `Cannot ${action} ${this.label}: it is still starting`);
+      throw new TrilogError(
+        "unavailable",
+        sentence`Cannot ${action} ${partitionNoun(this.label)}: it is still starting`,
+      );
     }
     if (!this.isRestoring()) return;
     const reason = "its topic is closed until `trilog cluster restore` has finished";
-    throw new TrilogError("unavailable", `Cannot ${action} ${this.label}: ${reason}`);
+    throw new TrilogError(
+      "unavailable",
+      sentence`Cannot ${action} ${partitionNoun(this.label)}: ${reason}`,
+    );
   }
 
   /** If the proposal fails, the next request or the next leader repeats it. */

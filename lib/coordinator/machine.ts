@@ -47,7 +47,11 @@ import { type CommandOf, type CoordinatorCommand, decodeCommand } from "./comman
 import { holdOffsetsResponse, PendingOffsets } from "./transactions/pending_offsets.ts";
 import { MembershipState } from "./consumer_groups/membership_state.ts";
 import { isInSameTopic, OffsetStore } from "./consumer_groups/offset_store.ts";
-import { scheduleResponse, ScheduleTable } from "./schedules/schedule_table.ts";
+import {
+  type ScheduleCommand,
+  scheduleResponse,
+  ScheduleTable,
+} from "./schedules/schedule_table.ts";
 import { MoveTable } from "./sqs_queues/move_table.ts";
 import { RecentReceives } from "./sqs_queues/recent_receives.ts";
 import { identityResponse, TransactionTable } from "./transactions/machine.ts";
@@ -72,6 +76,7 @@ import type { PassedRates } from "./jobs/limits/passed_rates.ts";
 import { formerQuietEndOf } from "./jobs/quiet_times.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../base/server_limits.ts";
 import { OutcomeTable, storedOutcomes } from "./outcomes/outcome_table.ts";
+import { type ProducerIdentity } from "../protocol/transactional_ids.ts";
 
 /** A work group remembers this many names of deleted topics, and forgets the oldest first. */
 const MAX_DELETED_TOPICS = 1_000;
@@ -360,11 +365,11 @@ export class GroupMachine implements StateMachine {
         return response;
       }
       case "begin_producer":
-        return catchRefusal(() => identityResponse.encode(transactions.begin(command, timeMs)));
+        return identityOrRefusal(context, () => transactions.begin(command, timeMs));
       case "join_transaction":
-        return catchRefusal(() => identityResponse.encode(transactions.join(command, timeMs)));
+        return identityOrRefusal(context, () => transactions.join(command, timeMs));
       case "end_transaction":
-        return catchRefusal(() => identityResponse.encode(transactions.end(command, context)));
+        return identityOrRefusal(context, () => transactions.end(command, context));
       case "transfer_transactional_id":
         // The levels that lack this command ignore it.
         if (levelOf(context) < TRANSACTION_OWNERS_LEVEL) return false;
@@ -375,9 +380,7 @@ export class GroupMachine implements StateMachine {
       case "advance_schedule":
       case "record_clock":
         if (levelOf(context) < SCHEDULES_LEVEL) return false;
-        return catchRefusal(() =>
-          scheduleResponse.encode(this.schedules.apply(command, context.index))
-        );
+        return this.changeSchedules(command, context);
       case "restore_failures":
         if (levelOf(context) < JOB_ERRORS_LEVEL) return false;
         restoreFailures(
@@ -409,7 +412,7 @@ export class GroupMachine implements StateMachine {
       case "set_move_task":
         return this.setMoveTask(command, context);
       case "hold_offsets":
-        return catchRefusal(() => this.holdOffsets(command, context));
+        return catchRefusal(context, () => this.holdOffsets(command, context));
       default:
         return null;
     }
@@ -427,6 +430,11 @@ export class GroupMachine implements StateMachine {
     if (levelOf(context) < PASSED_RATES_LEVEL) return false;
     this.passedRates = { timeMs: context.timeMs, groups };
     return true;
+  }
+
+  private changeSchedules(command: ScheduleCommand, context: ApplyContext): Packable {
+    const change = () => scheduleResponse.encode(this.schedules.apply(command, context.index));
+    return catchRefusal(context, change);
   }
 
   /**
@@ -762,3 +770,7 @@ const state = t.record({
   outcomes: t.since(LATE_COPIES_LEVEL, storedOutcomes, null),
 });
 const storedState = t.extended(state, { fields: 4, added: [null] });
+
+function identityOrRefusal(context: ApplyContext, change: () => ProducerIdentity): Packable {
+  return catchRefusal(context, () => identityResponse.encode(change()));
+}

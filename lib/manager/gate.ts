@@ -95,7 +95,12 @@ export class PermissionGate {
     // The coordinator partitions do not count towards the limit.
     const internalPartitions = topics.get(COORDINATOR_TOPIC)?.partitions.length ?? 0;
     const userPartitions = { partitionCount: partitionCount - internalPartitions };
-    refuseTooManyPartitions(`add partitions to ${topic}`, userPartitions, added, maxPartitions);
+    refuseTooManyPartitions(
+      { action: "add_partitions", subject: topic },
+      userPartitions,
+      added,
+      maxPartitions,
+    );
   }
 
   /** Records a request that was denied for lack of permission. */

@@ -9,13 +9,13 @@
  */
 
 import * as t from "../base/encoding/codec.ts";
-import { TrilogError } from "../base/errors.ts";
 import { mixOf } from "../base/encoding/mix.ts";
 import type { Packable } from "../base/encoding/msgpack.ts";
 import type { CommandOf } from "./commands.ts";
 import { RESTORED_AGES_LEVEL } from "../base/stored_levels.ts";
 import { storedLogTime } from "../base/time/time_kinds.ts";
 import { type AgeBound, ageBounds, areValidAges } from "../base/time/message_ages.ts";
+import { refusal } from "../base/refusals/refusal.ts";
 
 /** The maximum number of backups that can pin one partition at a time. */
 const MAX_PINS = 64;
@@ -35,8 +35,7 @@ const storedState = t.record({
 
 export function requireValidAges(bounds: readonly AgeBound[], endOffset: number): void {
   if (!areValidAges(bounds, endOffset)) {
-    const reason = "they do not match the partition. Restore without --keep-ages";
-    throw new TrilogError("invalid_argument", `Cannot restore the ages of messages: ${reason}`);
+    throw refusal("invalid_ages");
   }
 }
 
@@ -80,8 +79,7 @@ export class BackupState {
       if (isRenewal) return;
       this.expirePins(timeMs);
       if (this.pins.size >= MAX_PINS) {
-        const reason = `${MAX_PINS} other backups have pinned it`;
-        throw new TrilogError("overloaded", `Cannot pin partition: ${reason}`);
+        throw refusal("too_many_pins", { max: MAX_PINS });
       }
     }
     this.pins.set(backupId, timeMs + pinMs);

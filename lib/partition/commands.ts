@@ -4,7 +4,7 @@
  * batch is 0, the high byte of its base offset. A command is a MessagePack array `[code,
  * ...fields]`, so its first byte is 0x90 to 0x9f.
  *
- * A response is `[0, fields]`, or `[1, code, message]` if the entry was refused. Responses are
+ * A response is `[0, fields]`, or `[1, code, reason]` if the entry was refused. Responses are
  * serialized only if they leave the process. The response to a batch never does, but it has the
  * same form so that it can be compared with those of earlier releases.
  */
@@ -36,9 +36,10 @@ import {
 } from "../base/stored_levels.ts";
 import { pack, type Packable, unpack } from "../base/encoding/msgpack.ts";
 import { storedDate, storedLogTime } from "../base/time/time_kinds.ts";
-import { reworded } from "../protocol/compat/released_refusals.ts";
 import { ageBounds } from "../base/time/message_ages.ts";
 import { HistoryError } from "./history/history_error.ts";
+import { errorOfReason, reasonOf, refusalReason } from "../base/refusals/refusal.ts";
+import { type HasFeatureLevel, levelOf } from "../base/levels.ts";
 
 /**
  * The fields with which a member of a consumer group "claims" a partition. A claim makes that
@@ -475,30 +476,20 @@ export const summaryResponse = responseCodec(t.record({
  * Runs `action` and converts a `TrilogError` into a refusal response. A refused command must leave the
  * state unchanged. Any other error is a bug and is rethrown.
  */
-export function catchRefusal(action: () => Packable): Packable {
+export function catchRefusal(context: HasFeatureLevel, action: () => Packable): Packable {
   try {
     return action();
   } catch (thrown) {
     if (thrown instanceof HistoryError) throw thrown;
-    if (thrown instanceof TrilogError) return [1, thrown.code, thrown.message];
+    if (thrown instanceof TrilogError) return [1, thrown.code, reasonOf(thrown, levelOf(context))];
     throw thrown;
-  }
-}
-
-/** Runs a check of the state machine before a proposal, and words a refusal as its response would. */
-export function withRewording<T>(check: () => T): T {
-  try {
-    return check();
-  } catch (thrown) {
-    if (!(thrown instanceof TrilogError)) throw thrown;
-    throw new TrilogError(thrown.code, reworded(thrown.message));
   }
 }
 
 function unwrapResponse(packed: Packable): Packable {
   if (Array.isArray(packed) && packed[0] === 0) return packed[1];
   if (Array.isArray(packed) && packed[0] === 1 && isErrorCode(packed[1])) {
-    throw new TrilogError(packed[1], reworded(String(packed[2])));
+    throw errorOfReason(packed[1], refusalReason.decode(packed[2], "refusal"));
   }
   throw new TrilogError("malformed", "Cannot decode partition response: its format is unknown");
 }

@@ -14,11 +14,11 @@ import { TrilogError } from "../base/errors.ts";
 import { TICK_GAPS_LEVEL, WORKFLOWS_LEVEL } from "../base/stored_levels.ts";
 import { mixOf } from "../base/encoding/mix.ts";
 import type { Packable } from "../base/encoding/msgpack.ts";
-import { groupedNumber } from "../base/text/units.ts";
 import { VarintReader, writeVarlong } from "../protocol/batch/varint.ts";
 import { merged, NO_TICKS, type TickGap, tickGap, type TickHistory } from "./tick_history.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../base/server_limits.ts";
 import type { LogMs } from "../base/time/time_kinds.ts";
+import { refusal } from "../base/refusals/refusal.ts";
 
 export const ID_HASH_BYTES = 16;
 const MAX_VARLONG_BYTES = 10;
@@ -55,9 +55,6 @@ export interface RememberedId<Time extends number = LogMs> {
   /** The first time at which the id no longer counts. It is a date in a backup. */
   readonly expiresAtMs: Time;
 }
-
-const EXPIRY_ADVICE = "Wait until ids expire, keep ids for a shorter time, or use more partitions";
-const HELD_ADVICE = "Most belong to unfinished jobs. Finish or cancel some, or use more partitions";
 
 const storedGaps = t.since(TICK_GAPS_LEVEL, t.nullable(t.list(tickGap)), null);
 const storedTable = t.record({
@@ -136,10 +133,9 @@ export class IdTable {
   requireCapacity(idHash: Uint8Array, timeMs: LogMs): void {
     if (this.ids.size < this.limits.jobIds || this.hasExpired(timeMs)) return;
     if (this.ids.has(keyOf(idHash))) return;
-    const reason =
-      `its partition remembers ${groupedNumber(this.limits.jobIds)} job ids, which is ` +
-      `the limit. ${this.heldIds.size > this.ids.size / 2 ? HELD_ADVICE : EXPIRY_ADVICE}`;
-    throw new TrilogError("storage_full", `Cannot enqueue job: ${reason}`);
+    throw refusal(this.heldIds.size > this.ids.size / 2 ? "too_many_held_ids" : "too_many_ids", {
+      max: this.limits.jobIds,
+    });
   }
 
   /** Returns whether these ids are distinct and new, and whether `count` new ones fit. */

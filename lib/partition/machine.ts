@@ -45,7 +45,6 @@ import {
   produceResponse,
   type ProduceResult,
   summaryResponse,
-  withRewording,
 } from "./commands.ts";
 import {
   decodeIdPage,
@@ -81,6 +80,7 @@ import { encodeReferences, referencesLength } from "../base/encoding/history_ref
 import type { PagedList } from "./history/paged_list.ts";
 import type { NewMessages } from "./new_messages.ts";
 import { PartitionHistory } from "./history/partition_history.ts";
+import { refusal } from "../base/refusals/refusal.ts";
 
 /**
  * The highest offset to which a partition can be advanced. It is far beyond any real offset, and
@@ -404,7 +404,7 @@ export class PartitionMachine implements StateMachine {
     this.recordAppendTime(context);
     this.senders = tablesForEntry(this.senders, context);
     if (levelOf(context) >= HISTORY_FILES_LEVEL) this.transactionState.aborted.upgrade();
-    return catchRefusal(() => this.applyEntry(command, context));
+    return catchRefusal(context, () => this.applyEntry(command, context));
   }
 
   private applyEntry(data: Uint8Array, context: BatchContext): Packable {
@@ -550,14 +550,14 @@ export class PartitionMachine implements StateMachine {
    */
   requireCapacity(header: BatchHeader, timeMs: number): void {
     if (header.producerId === NO_PRODUCER) return;
-    withRewording(() => this.senderTable(header).requireCapacity(header, timeMs));
+    this.senderTable(header).requireCapacity(header, timeMs);
   }
 
   /** Like {@link requireCapacity}, but also throws `storage_full` if there is no room for an id. */
   requireCapacityForId(header: BatchHeader, idHash: Uint8Array, timeMs: number): void {
     if (this.ids.find(idHash, timeMs) !== null) return;
     if (this.duplicates.find(header.producerId) !== undefined) return;
-    if (withRewording(() => this.originalOf(header, timeMs)) !== null) return;
+    if (this.originalOf(header, timeMs) !== null) return;
     this.ids.requireCapacity(idHash, timeMs);
   }
 
@@ -586,9 +586,7 @@ export class PartitionMachine implements StateMachine {
     const { count, isTransactional, producerId } = header;
     const hasSequence = producerId !== NO_PRODUCER && producerId < FIRST_SINGLE_BATCH_PRODUCER_ID;
     if (count !== 1 || isTransactional || hasSequence) {
-      const reason =
-        "a batch with an id must hold one message, outside any transaction or sequence";
-      throw new TrilogError("invalid_batch", `Cannot append batch: ${reason}`);
+      throw refusal("invalid_batch_with_id");
     }
     if (producerId === NO_PRODUCER) return null;
     const { requests } = this.senders;
@@ -608,7 +606,7 @@ export class PartitionMachine implements StateMachine {
     requireContiguous(header);
     if (header.sizeBytes !== batch.length && !context.isLarge) {
       // The entry contains extra bytes after the end of the batch.
-      throw new TrilogError("invalid_batch", "Cannot append batch: bytes follow it");
+      throw refusal("extra_bytes");
     }
     const { timeMs } = context;
     if (levelOf(context) < TRANSACTIONS_LEVEL) requireNoTransaction(header);
@@ -664,11 +662,10 @@ export class PartitionMachine implements StateMachine {
     const idCount = keys.length === 0 && levelOf(context) >= MERGED_REQUESTS_LEVEL ? 0 : count;
     const hasAllIds = [keys, dueAtMs, uniqueForMs].every(({ length }) => length === idCount);
     if (!hasAllIds || producerIds.length !== count) {
-      throw new TrilogError("invalid_batch", "Cannot append batch: each message must have one id");
+      throw refusal("ids_miscounted");
     }
     if (!this.acceptsNewIds(keys, producerIds, timeMs)) {
-      const message = "Cannot append batch: it conflicts with a concurrent request. Try again";
-      throw new TrilogError("overloaded", message);
+      throw refusal("ids_conflict");
     }
     const result = this.append(batch, context);
     // `acceptsNewIds` has ruled out the first release's table.
@@ -821,15 +818,13 @@ export class PartitionMachine implements StateMachine {
   }
 
   private trim(index: number, currentIndex: number): void {
-    const refusal = (reason: string) =>
-      new TrilogError("invalid_argument", `Cannot trim partition to entry ${index}: ${reason}`);
     // The `trim` command names an entry that comes after the command's own entry, and so does not
     // exist yet.
-    if (index > currentIndex) throw refusal(`the log has only come to ${currentIndex}`);
+    if (index > currentIndex) throw refusal("trim_beyond_log", { index, last: currentIndex });
     if (!this.index.compactedBatches.isEmpty) {
       // Compaction has moved the first messages to later log entries, so a trim would not delete a
       // prefix of the offsets. Refusal texts are part of the feature level and cannot change.
-      throw refusal("its first messages lie behind others by now");
+      throw refusal("trim_after_compaction", { index });
     }
     this.trimmedTo = Math.max(this.trimmedTo, index);
     this.index.trim(index);
@@ -838,9 +833,7 @@ export class PartitionMachine implements StateMachine {
 
   private deleteBefore(offset: number, currentIndex: number): void {
     if (offset > this.endOffset) {
-      const reason = `it ends at ${this.endOffset}`;
-      const message = `Cannot delete messages of partition before ${offset}: ${reason}`;
-      throw new TrilogError("offset_out_of_range", message);
+      throw refusal("deletion_beyond_end", { offset, end: this.endOffset });
     }
     this.index.deleteBefore(offset);
     // A compacted batch has a higher log index than batches with later offsets, so trimming by log
@@ -859,9 +852,7 @@ export class PartitionMachine implements StateMachine {
     );
     if (compactedBatch.to > MAX_ADVANCE_OFFSET || !this.index.restore(compactedBatch)) {
       // The batch overlaps existing offsets, or producers have written to the partition.
-      const reason = `it ends at ${this.endOffset}, and others have written to it`;
-      const message = `Cannot restore offset ${compactedBatch.from} of partition: ${reason}`;
-      throw new TrilogError("invalid_argument", message);
+      throw refusal("restore_overtaken", { offset: compactedBatch.from, end: this.endOffset });
     }
   }
 
@@ -871,9 +862,7 @@ export class PartitionMachine implements StateMachine {
    */
   restoredEnd(): number {
     if (this.endOffset === this.backups.restoredTo) return this.endOffset;
-    const reason =
-      "it has messages that are not from the backup. Abandon the restore and repeat it";
-    throw new TrilogError("invalid_argument", `Cannot restore partition: ${reason}`);
+    throw refusal("restore_among_other_messages");
   }
 
   private restoreAt(
@@ -884,10 +873,10 @@ export class PartitionMachine implements StateMachine {
     const end = offset + (header?.offsets ?? 0);
     if (end <= this.restoredEnd()) return;
     if (after !== this.endOffset || offset < after || end > MAX_ADVANCE_OFFSET) {
-      const message = `Cannot restore offset ${offset} of partition: it ends at ${this.endOffset}`;
-      // An earlier batch of the same request may have been rejected. The client then retries the
-      // request.
-      throw new TrilogError(after > this.endOffset ? "unavailable" : "invalid_argument", message);
+      throw refusal(after > this.endOffset ? "restore_ahead" : "restore_misplaced", {
+        offset,
+        end: this.endOffset,
+      });
     }
     this.index.advance(offset);
     this.backups.restoredTo = end;
@@ -908,9 +897,7 @@ export class PartitionMachine implements StateMachine {
     const { from, to } = compactedBatch;
     if (!this.index.replaceWithCompacted(compactedBatch)) {
       // The offset range no longer starts and ends at batch boundaries.
-      const reason = "batches there begin or end elsewhere by now";
-      const message = `Cannot compact offsets ${from} to ${to} of partition: ${reason}`;
-      throw new TrilogError("invalid_argument", message);
+      throw refusal("boundaries_changed", { from, to });
     }
     const { firstUncompactedOffset } = this.index;
     const next = this.index.runLocation(firstUncompactedOffset)?.index ?? index;
@@ -924,10 +911,7 @@ export class PartitionMachine implements StateMachine {
 
   private advance(offset: number): void {
     if (offset < this.endOffset || offset > MAX_ADVANCE_OFFSET) {
-      throw new TrilogError(
-        "invalid_argument",
-        `Cannot advance partition to offset ${offset}: it ends at ${this.endOffset}`,
-      );
+      throw refusal("invalid_advance", { offset, end: this.endOffset });
     }
     this.index.advance(offset);
   }

@@ -26,6 +26,7 @@ import {
 } from "../protocol/batch/batch_header.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../base/server_limits.ts";
 import { storedLogTime } from "../base/time/time_kinds.ts";
+import { refusal } from "../base/refusals/refusal.ts";
 
 const rememberedBatch = t.record({
   baseSequence: t.whole,
@@ -123,11 +124,11 @@ export class ProducerTable {
     const { producerId, producerEpoch, baseSequence, count } = header;
     const producer = this.producerOf(producerId);
     if (producer !== undefined && producerEpoch < producer.epoch) {
-      throw new TrilogError(
-        "producer_fenced",
-        `Cannot append batch of producer ${producerId}: epoch ${producerEpoch} was followed by ` +
-          `epoch ${producer.epoch}`,
-      );
+      throw refusal("producer_epoch_ended", {
+        producer: producerId,
+        epoch: producerEpoch,
+        current: producer.epoch,
+      });
     }
     if (producer === undefined || producerEpoch > producer.epoch) {
       const mayResume = producer === undefined && this.mayStartAtAnySequence(producerId);
@@ -322,11 +323,11 @@ function isOldEnough(ageMs: number): boolean {
 
 function tableFullError(producerId: number, maxProducers: number): TrilogError {
   // The table is full, and none of its producers has been inactive long enough to be evicted.
-  return new TrilogError(
-    "overloaded",
-    `Cannot append batch of producer ${producerId}: the partition remembers ${maxProducers} ` +
-      `producers that sent something within ${limits.minProducerMemoryMs / 60_000} minutes`,
-  );
+  return refusal("too_many_producers", {
+    producer: producerId,
+    max: maxProducers,
+    minutes: limits.minProducerMemoryMs / 60_000,
+  });
 }
 
 /**
@@ -334,14 +335,9 @@ function tableFullError(producerId: number, maxProducers: number): TrilogError {
  * fatal for its oldest batch, and UNKNOWN_PRODUCER_ID as fatal after a retry.
  */
 export function earlierBatchFirst({ producerId, baseSequence }: BatchHeader): TrilogError {
-  const reason = `a batch before sequence ${baseSequence} may be missing; ` +
-    "send the oldest unacknowledged batch again";
-  return new TrilogError("unavailable", `Cannot append batch of producer ${producerId}: ${reason}`);
+  return refusal("earlier_batch_missing", { producer: producerId, sequence: baseSequence });
 }
 
 export function outOfOrder(producerId: number, sequence: number, expected: number): TrilogError {
-  return new TrilogError(
-    "out_of_order_sequence",
-    `Cannot append batch of producer ${producerId}: sequence ${sequence} instead of ${expected}`,
-  );
+  return refusal("unexpected_sequence", { producer: producerId, sequence, expected });
 }

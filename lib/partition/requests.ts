@@ -5,7 +5,6 @@
  */
 
 import * as t from "../base/encoding/codec.ts";
-import { TrilogError } from "../base/errors.ts";
 import { limits } from "../base/limits.ts";
 import type { Packable } from "../base/encoding/msgpack.ts";
 import { RecentRequests } from "../base/collections/recent_requests.ts";
@@ -16,6 +15,7 @@ import {
 import { VarintReader, writeVarlong } from "../protocol/batch/varint.ts";
 import { outOfOrder } from "./producers.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../base/server_limits.ts";
+import { refusal } from "../base/refusals/refusal.ts";
 
 /** The offset and the log append time that a request's batch received. */
 export interface RememberedRequest {
@@ -90,11 +90,10 @@ export class RequestTable {
     if (this.requests.hasCapacity(timeMs)) return;
     if (this.requests.has(producerId - FIRST_SINGLE_BATCH_PRODUCER_ID)) return;
     // The table is full, and none of its requests is old enough to be evicted.
-    throw new TrilogError(
-      "overloaded",
-      `Cannot append message: the partition took ${this.maxRequests} requests within ` +
-        `${limits.minRequestMemoryMs / 1_000} seconds and must remember them`,
-    );
+    throw refusal("too_many_appends", {
+      max: this.maxRequests,
+      seconds: limits.minRequestMemoryMs / 1_000,
+    });
   }
 
   /** Returns whether these requests are distinct and new, and whether `count` new ones fit. */

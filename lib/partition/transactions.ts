@@ -13,7 +13,6 @@
  */
 
 import * as t from "../base/encoding/codec.ts";
-import { TrilogError } from "../base/errors.ts";
 import { HISTORY_FILES_LEVEL, TRANSACTION_TICKETS_LEVEL } from "../base/stored_levels.ts";
 import { limits } from "../base/limits.ts";
 import { mixOf } from "../base/encoding/mix.ts";
@@ -23,6 +22,7 @@ import type { BatchHeader } from "../protocol/batch/batch_header.ts";
 import type { EndedTransaction } from "./commands.ts";
 import { MAX_PRODUCERS } from "./producers.ts";
 import { AbortedRanges, storedRanges } from "./history/aborted_ranges.ts";
+import { refusal } from "../base/refusals/refusal.ts";
 
 const open = t.record({
   producerId: t.whole,
@@ -259,7 +259,5 @@ export class Transactions {
  */
 export function requireCurrentEpoch(producerId: number, epoch: number, current: number): void {
   if (epoch >= current) return;
-  const reason = `epoch ${epoch} has ended, epoch ${current} goes on`;
-  const message = `Cannot append batch of producer ${producerId}: ${reason}`;
-  throw new TrilogError("producer_fenced", message);
+  throw refusal("transaction_epoch_ended", { producer: producerId, epoch, current });
 }

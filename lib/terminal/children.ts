@@ -13,8 +13,6 @@ import { refuseTooManyChildren } from "../base/platform/pipe_limit.ts";
 import { shellCommand } from "../base/platform/shells.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { isErrorCode, TrilogError } from "../base/errors.ts";
-import { sentence } from "../base/text/sentence.ts";
-import { releasedSentence } from "../base/compat/released_phrases.ts";
 import { DENO_ARGUMENTS } from "./deno_arguments.ts";
 import { LogFile } from "./deno_log_file.ts";
 import { STOP_ON_STDIN_CLOSE_VARIABLE } from "./deno_signals.ts";
@@ -63,7 +61,7 @@ const FAILURE = /^trilog: Cannot (.*) \((\w+)\)$/;
 function startError(id: string, line: string): TrilogError {
   const [, failure, code] = FAILURE.exec(line) ?? [];
   if (failure !== undefined && isErrorCode(code)) {
-    return new TrilogError(code, sentence`Cannot start ${id}: cannot ${releasedSentence(failure)}`);
+    return new TrilogError(code, `Cannot start ${id}: cannot ${failure}`);
   }
   const reason = line === "" ? "it ended without a message" : line;
   return new TrilogError("unavailable", `Cannot start ${id}: ${reason}`);

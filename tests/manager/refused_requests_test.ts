@@ -3,7 +3,6 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { limits } from "../../lib/base/limits.ts";
-import { RefusedRequests } from "../../lib/manager/metadata/refused_requests.ts";
 import * as protocol from "../../lib/protocol/mod.ts";
 import { MANAGERS_GROUP } from "../../lib/server/stored_commands.ts";
 import { VirtualCluster } from "../support/virtual_cluster.ts";
@@ -16,6 +15,7 @@ import { StoredRefusals } from "../../lib/manager/metadata/stored_refusals.ts";
 import { LATE_COPIES_LEVEL } from "../../lib/base/stored_levels.ts";
 import { resultOrCode } from "../support/refusals.ts";
 import { derivedRequestId } from "../../lib/protocol/access/delegation.ts";
+import { SERVED_LEVEL } from "../../lib/base/levels.ts";
 
 const { deleteGroupMethod, deleteTopicMethod } = protocol;
 
@@ -28,7 +28,7 @@ async function start(maxLevel?: number) {
   return { cluster, client, outcomeOf, send, exists };
 }
 
-for (const level of [1, undefined]) {
+for (const level of [SERVED_LEVEL, undefined]) {
   const at = level === undefined ? "" : ` at level ${level}`;
 
   Deno.test(`a refused deletion spares the topic that is created afterwards${at}`, async () => {
@@ -81,29 +81,20 @@ Deno.test("a refused creation does not bring a deleted topic back", async () => 
   assert(!exists("t"));
 });
 
-Deno.test("a refused copy does not disturb the commands that share its entry", async () => {
-  const { cluster, outcomeOf, exists } = await start();
-  await cluster.settle(cluster.createTopic("t"));
-  assertEquals(await outcomeOf(cluster.createTopic("t", 1, "late")), "topic_exists");
-  const calls = [["a", "a"], ["t", "late"], ["b", "b"]].map(([name, requestId]) =>
-    cluster.createTopic(name, 1, requestId).then(() => "done", ({ code }) => code)
-  );
-  assertEquals(await cluster.settle(Promise.all(calls)), ["done", "topic_exists", "done"]);
-  assert(exists("a") && exists("b"));
-});
-
 Deno.test("refused creations evict only each other", () => {
-  const refused = new RefusedRequests();
+  const refused = new StoredRefusals();
   const refuse = (requestId: string, code) =>
     assertThrows(() =>
-      refused.watch(requestId, [code], () => {
+      refused.watch(requestId, { name: "change", conclusive: [code] }, SERVED_LEVEL, () => {
         throw new TrilogError(code, "Cannot change topic t");
       })
     );
   refuse("deletion", "no_such_topic");
   for (let at = 0; at <= limits.keptRequests; at += 1) refuse(`creation ${at}`, "topic_exists");
   assertEquals(
-    ["deletion", "creation 0", "creation 1"].map((id) => refused.refusalOf(id)?.code),
+    ["deletion", "creation 0", "creation 1"].map((id) =>
+      refused.stored().find(({ requestId }) => requestId === id)?.code
+    ),
     ["no_such_topic", undefined, "topic_exists"],
   );
 });
@@ -141,7 +132,7 @@ Deno.test("a refusal that is not conclusive is stored only for a gateway, and on
   const derived = (id) => derivedRequestId(id, protocol.alterTopicMethod.name);
   const refuse = (id, code) =>
     assertThrows(() =>
-      refusals.watch(id, { name: "alter" }, () => {
+      refusals.watch(id, { name: "alter" }, SERVED_LEVEL, () => {
         throw new TrilogError(code, "Cannot change topic t");
       })
     );

@@ -409,9 +409,9 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
   },
   {
     name: "refused-deletion-hits-new-topic",
-    file: "lib/consensus/node/group_service.ts",
-    find: "propose(screened?.command ?? command)",
-    put: "propose(command)",
+    file: "lib/manager/metadata/machine.ts",
+    find: "this.current.refusals.refuseCopy(requestId, command.name);",
+    put: "",
     breaks: "The delayed copy of a refused deletion deletes the topic that was created since.",
   },
   {

@@ -13,7 +13,7 @@ export function flagsOutsidePhrases(entry: string): string[] {
   for (const path of paths) {
     const text = Deno.readTextFileSync(repositoryPath(path));
     for (const imported of importsOf({ path, text })) paths.add(imported);
-    if (/(released_phrases|metric_catalog)\.ts$|\.json$/.test(path)) continue;
+    if (/metric_catalog\.ts$|\.json$/.test(path)) continue;
     const lines = text.split("\n").filter((line) => !/^\s*(\/?\*|\/\/)/.test(line));
     for (const [index, line] of lines.entries()) {
       const nearby = lines.slice(index, index + 1 + LINES_BEFORE_PHRASE);

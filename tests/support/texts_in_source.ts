@@ -6,21 +6,27 @@ import { repositoryPath, ROOT } from "../../tools/harness/repository.ts";
 
 export interface SourceText {
   readonly path: string;
-  /** Each value of a template is replaced by the placeholder. */
   readonly text: string;
 }
 
 const LITERAL = /`((?:[^`\\]|\\.)*)`|"((?:[^"\\\n]|\\.)*)"/g;
 
-/** Returns the literals with a space in them. Those that `+` joins count as one. */
+/** Returns the TypeScript files below some folders, with their paths in the repository. */
+export function sourceFiles(folders: readonly string[]): SourceText[] {
+  return folders.flatMap((folder) => [...walkSync(repositoryPath(folder), { exts: [".ts"] })])
+    .map(({ path }) => ({
+      path: relative(ROOT, path).replaceAll("\\", "/"),
+      text: Deno.readTextFileSync(path),
+    }));
+}
+
+/**
+ * Returns the literals with a space in them. Those that `+` joins count as one, and each value of a
+ * template is replaced by the placeholder.
+ */
 export function textsInSource(folders: readonly string[], placeholder: string): SourceText[] {
-  const files = folders.flatMap((
-    folder,
-  ) => [...walkSync(repositoryPath(folder), { exts: [".ts"] })])
-    .filter(({ path }) => !/compat.released_/.test(path));
-  return files.flatMap((file) => {
-    const path = relative(ROOT, file.path).replaceAll("\\", "/");
-    let code = Deno.readTextFileSync(file.path).replace(/^\s*(\/\/.*|\/\*[^]*?\*\/)/gm, "");
+  return sourceFiles(folders).flatMap(({ path, text }) => {
+    let code = text.replace(/^\s*(\/\/.*|\/\*[^]*?\*\/)/gm, "");
     for (let before = ""; before !== code;) {
       [before, code] = [code, code.replace(/\$\{[^{}]*\}/g, placeholder)];
     }

@@ -74,7 +74,6 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
   "partition": [
     "base",
     "protocol/batch",
-    "protocol/compat/released_refusals.ts",
     STATE_MACHINE,
   ],
   "manager/metadata": [
@@ -207,7 +206,16 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     "client/store/kv_listing.ts",
     "apps/replicated_app",
   ],
-  "server": ["base", "terminal", "consensus", ...QUEUE, "server/migrations", "server/groups", "monitor", "apps"],
+  "server": [
+    "base",
+    "terminal",
+    "consensus",
+    ...QUEUE,
+    "server/migrations",
+    "server/groups",
+    "monitor",
+    "apps",
+  ],
   "cli": ["base", "terminal", "consensus", ...QUEUE, "monitor", "apps", "server"],
   "verify/failure": ["base"],
   "verify/check": ["base", "terminal", "monitor/web", "apps/history", "verify/failure"],

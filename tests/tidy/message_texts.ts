@@ -27,9 +27,6 @@ const REWORDINGS = [
   String.raw`\(\s*(re\.compile\()?r".*[a-z] [a-z-].*"\)?,\s*[rf]?"`,
 ].map((source) => new RegExp(source, "g"));
 
-/** These read the texts of earlier releases and of released formats. */
-export const COMPAT = ["/compat/", "python/src/trilog/_compat.py"];
-
 const MAY_DECIDE = [
   // These read texts of a runtime, the operating system or another program, which have no code.
   "lib/base/platform/deno_file_system.ts",
@@ -64,7 +61,7 @@ const MAY_REWORD = [
 function checked(files: readonly SourceFile[], exempt: readonly string[]): SourceFile[] {
   return files.filter(({ path }) =>
     /^(lib|cmd|python\/src)\/(?!.*\/vendor\/).*\.(ts|js|py)$/.test(path) &&
-    ![...COMPAT, ...exempt].some((part) => path.includes(part))
+    !exempt.some((part) => path.includes(part))
   );
 }
 

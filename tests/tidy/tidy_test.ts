@@ -402,7 +402,6 @@ const RULES: readonly {
     },
     good: {
       "lib/a.ts": `if (error.subcode === "isolated" && typeof message === "string") retry();`,
-      "lib/base/compat/a.ts": `message.includes("gone")`,
     },
   },
   {
@@ -419,7 +418,6 @@ const RULES: readonly {
     },
     good: {
       "lib/a.ts": `throw inWords(error, { this_group: () => "queue" });`,
-      "lib/base/compat/a.ts": `message.replace(/the group/, "the queue")`,
     },
   },
   {

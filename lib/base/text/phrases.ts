@@ -36,10 +36,6 @@ export const PHRASE_FIELDS = {
   replace_member: ["name", "address"],
   /** `it may also have to be added again` */
   add_member_again: [],
-  /** `the address is in use` */
-  address_in_use: [],
-  /** The sentence that ends a message about a taken port, and says how to end a suspended process. */
-  end_suspended_process: [],
   /** A flag in parentheses, after a text that has already named the option. */
   flag_of_option: [],
   /** `run trilog topic alter TOPIC --retention-time 0` */

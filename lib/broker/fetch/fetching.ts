@@ -26,6 +26,8 @@ import type { Entry } from "../../consensus/raft/types.ts";
 import { FetchWaits, type WatchedPartition } from "./fetch_waits.ts";
 import type { ServedPartition } from "../served_partition.ts";
 import { storedBatch } from "./stored_batches.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { partitionNoun } from "../../protocol/nouns.ts";
 
 /** The maximum number of fetches that may wait in one broker. Further ones are refused. */
 const MAX_WAITING = 16_384;
@@ -251,7 +253,10 @@ export class FetchService {
   private registerWaiter([first]: readonly BatchReader[]): void {
     if (this.waiting >= this.maxWaiting) {
       const reason = "too many other fetches are waiting for messages";
-      throw new TrilogError("overloaded", `Cannot fetch from ${first.partition.label}: ${reason}`);
+      throw new TrilogError(
+        "overloaded",
+        sentence`Cannot fetch from ${partitionNoun(first.partition.label)}: ${reason}`,
+      );
     }
     this.waiting += 1;
   }
@@ -630,5 +635,8 @@ export function notOnDiskError(
   offset: number,
 ): TrilogError {
   const reason = `the messages from offset ${offset} on are not on this disk yet`;
-  return new TrilogError("unavailable", `Cannot ${action} ${label}: ${reason}`);
+  return new TrilogError(
+    "unavailable",
+    sentence`Cannot ${action} ${partitionNoun(label)}: ${reason}`,
+  );
 }

@@ -15,6 +15,8 @@ import {
 } from "../../protocol/topics/partitions.ts";
 import { BatchReader, endOffsetFor, needsReadBarrier, notOnDiskError } from "./fetching.ts";
 import type { ServedPartition } from "../served_partition.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { partitionNoun } from "../../protocol/nouns.ts";
 
 /** The bytes of batches after which a request ends, so that it ends well before its deadline. */
 const MAX_READ_BYTES = 32 * 1024 * 1024;
@@ -80,5 +82,8 @@ function requireValid({ label }: ServedPartition, ranges: FetchRangesRequest["ra
   const reason = isSorted
     ? `a request may have at most ${MAX_FETCHED_RANGES} ranges`
     : "the ranges must be sorted, and must be neither empty nor overlap";
-  throw new TrilogError("invalid_argument", `Cannot fetch from ${label}: ${reason}`);
+  throw new TrilogError(
+    "invalid_argument",
+    sentence`Cannot fetch from ${partitionNoun(label)}: ${reason}`,
+  );
 }

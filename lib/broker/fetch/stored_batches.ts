@@ -6,6 +6,8 @@ import type { Entry } from "../../consensus/raft/types.ts";
 import { batchIn } from "../../partition/commands.ts";
 import { entriesBefore, joinPieces, largeHeaderIn } from "../../partition/pieces.ts";
 import type { ServedReplica } from "../../partition/replica/served_replica.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { partitionNoun } from "../../protocol/nouns.ts";
 
 type Partition = Pick<ServedReplica, "replica" | "label">;
 
@@ -39,6 +41,6 @@ function entryAt({ replica, label }: Partition, index: number): Entry {
   if (entry?.index === index) return entry;
   throw new TrilogError(
     "unavailable",
-    `Cannot read ${label}: entry ${index} is not on this disk yet`,
+    sentence`Cannot read ${partitionNoun(label)}: entry ${index} is not on this disk yet`,
   );
 }

@@ -13,6 +13,8 @@ import type { Permission } from "../../protocol/users.ts";
 import type { ServedReplica } from "../../partition/replica/served_replica.ts";
 import type { ReplicaClass, ReplicaLookup } from "../replicas/replica_lookup.ts";
 import { ServedPartition } from "../served_partition.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { partitionNoun } from "../../protocol/nouns.ts";
 
 export class PartitionRouter {
   constructor(
@@ -56,7 +58,7 @@ export class PartitionRouter {
       if (!partition.holdsValues) {
         throw new TrilogError(
           "invalid_argument",
-          `Cannot use ${partition.label}: it holds no values`,
+          sentence`Cannot use ${partitionNoun(partition.label)}: it holds no values`,
         );
       }
       try {
@@ -98,7 +100,9 @@ export class PartitionRouter {
   private quarantineIfCorrupt(partition: ServedReplica, thrown: unknown): unknown {
     if (!(thrown instanceof TrilogError) || thrown.code !== "corrupt") return thrown;
     this.quarantine(partition.replica.group, thrown);
-    const message = `Cannot serve ${partition.label}: its replica on this broker is corrupt`;
+    const message = sentence`Cannot serve ${
+      partitionNoun(partition.label)
+    }: its replica on this broker is corrupt`;
     return new TrilogError("unknown_group", message, { cause: thrown });
   }
 }

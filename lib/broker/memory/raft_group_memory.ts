@@ -16,6 +16,8 @@ import type { ReplicaMemory } from "../../partition/replica/replica_memory.ts";
 import type { ServedReplica } from "../../partition/replica/served_replica.ts";
 import { type ReportingPeers, VoterRoom } from "../space/voter_room.ts";
 import type { BrokerMemory } from "./broker_memory.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { partitionNoun } from "../../protocol/nouns.ts";
 
 export class RaftGroupMemory implements ReplicaMemory {
   private readonly voters: VoterRoom;
@@ -59,7 +61,9 @@ export class RaftGroupMemory implements ReplicaMemory {
 
   private refusal(action: string, reason: string): TrilogError {
     const advice = "Give the servers more memory, or run `trilog explain` to see what fills it";
-    const message = `Cannot ${action} ${this.served.label}: ${reason}. ${advice}`;
+    const message = sentence`Cannot ${action} ${
+      partitionNoun(this.served.label)
+    }: ${reason}. ${advice}`;
     return new TrilogError("disk_full", message);
   }
 

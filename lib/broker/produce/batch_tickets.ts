@@ -23,6 +23,8 @@ import type { PartitionMachine } from "../../partition/machine.ts";
 import { SEQUENCE_MODULUS } from "../../partition/producers.ts";
 import type { ServedReplica } from "../../partition/replica/served_replica.ts";
 import { storedBatch } from "../fetch/stored_batches.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { partitionNoun } from "../../protocol/nouns.ts";
 
 /** A producer that is evicted from this many loses only its exemption from one rejection. */
 const MAX_PRODUCERS = 4_096;
@@ -55,7 +57,7 @@ export interface BatchTicket {
 export class BatchTicketRejected extends TrilogError {
   constructor(label: string) {
     const reason = "the batch may belong to an aborted transaction; send it again";
-    super("unavailable", `Cannot produce to ${label}: ${reason}`);
+    super("unavailable", sentence`Cannot produce to ${partitionNoun(label)}: ${reason}`);
   }
 }
 
@@ -220,5 +222,8 @@ function isSame(left: Uint8Array | null, right: Uint8Array | null): boolean {
 function sequenceInUse(label: string, { baseSequence }: BatchHeader): TrilogError {
   const reason = `a batch of an earlier transaction may have used sequence ${baseSequence}; ` +
     "abort the transaction";
-  return new TrilogError("out_of_order_sequence", `Cannot produce to ${label}: ${reason}`);
+  return new TrilogError(
+    "out_of_order_sequence",
+    sentence`Cannot produce to ${partitionNoun(label)}: ${reason}`,
+  );
 }

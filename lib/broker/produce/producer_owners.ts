@@ -18,6 +18,8 @@ import {
   FIRST_SINGLE_BATCH_PRODUCER_ID,
   NO_PRODUCER,
 } from "../../protocol/batch/batch_header.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { partitionNoun } from "../../protocol/nouns.ts";
 
 const MAX_REMEMBERED = 1_000;
 
@@ -43,7 +45,10 @@ export class ProducerOwners {
     if (isOwn) return this.users.set(producerId, sender.name);
     if (access.allows(sender, "admin", CLUSTER)) return;
     const reason = `producer ${producerId} belongs to another user`;
-    throw new TrilogError("not_authorized", `Cannot produce to ${this.partition.label}: ${reason}`);
+    throw new TrilogError(
+      "not_authorized",
+      sentence`Cannot produce to ${partitionNoun(this.partition.label)}: ${reason}`,
+    );
   }
 
   private isFreeFor(access: Access, sender: string, producerId: number): boolean {

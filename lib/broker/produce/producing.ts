@@ -35,6 +35,8 @@ import {
 import { type RerunCopier, rerunCopierFor } from "./rerun_copies.ts";
 import type { Writer } from "../../protocol/cluster/disk_writers.ts";
 import { writerOf } from "../space/dead_letter_space.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { partitionNoun } from "../../protocol/nouns.ts";
 
 type ProduceRequest = RequestOf<typeof produceMethod> & {
   /**
@@ -141,10 +143,10 @@ export function checkBatch(partition: ServedPartition, batch: Uint8Array): Batch
   partition.requireLeader("produce to");
   partition.requireOpen("produce to");
   if (batch.length > limits.batchBytes) {
+    const reason = `the batch has ${batch.length} bytes and the limit is ${limits.batchBytes}`;
     throw new TrilogError(
       "message_too_large",
-      `Cannot produce to ${partition.label}: the batch has ${batch.length} bytes and the limit is ` +
-        `${limits.batchBytes}`,
+      sentence`Cannot produce to ${partitionNoun(partition.label)}: ${reason}`,
     );
   }
   const keyless = partition.compaction() === null ? undefined : [];
@@ -252,9 +254,9 @@ function detachFromBuffer(batch: Uint8Array): Uint8Array {
 const MAX_BUFFER_RATIO = 4;
 
 function sequenceNotAllowed({ label }: ServedPartition): TrilogError {
+  const reason = "a batch that only the leader acknowledges must not have a sequence number";
   return new TrilogError(
     "invalid_argument",
-    `Cannot produce to ${label}: a batch that only the leader acknowledges must not have a ` +
-      "sequence number",
+    sentence`Cannot produce to ${partitionNoun(label)}: ${reason}`,
   );
 }

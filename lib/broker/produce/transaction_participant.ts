@@ -27,6 +27,8 @@ import type {
   StatusQuery,
   StatusResponse,
 } from "../../coordinator/transactions/transaction_status.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { partitionNoun } from "../../protocol/nouns.ts";
 
 /** The operations of the transaction coordinators that a partition leader uses. */
 export interface Coordinators {
@@ -183,7 +185,7 @@ export class TransactionParticipant {
     if (replica.raft.term !== term) {
       throw new TrilogError(
         "not_leader",
-        `Cannot produce to ${label}: the partition's leader has changed`,
+        sentence`Cannot produce to ${partitionNoun(label)}: the partition's leader has changed`,
       );
     }
     this.resetOnNewTerm();

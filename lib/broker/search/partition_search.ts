@@ -30,6 +30,8 @@ import type { ServedPartition } from "../served_partition.ts";
 import { BackwardReader, type StoredBatch, WINDOW_BYTES } from "./backward_reader.ts";
 import { BatchScreen } from "./batch_screen.ts";
 import { bytesOfFound, foundMessageOf, type RecordTest, recordTestOf } from "./record_matching.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { partitionNoun } from "../../protocol/nouns.ts";
 
 /** A request ends after it has searched this much, or sooner if it has something to return. */
 const MAX_SEARCHED_BYTES = 32 * 1024 * 1024;
@@ -286,5 +288,8 @@ function requireValid({ label }: ServedPartition, request: SearchRequest): void 
   const reason = isSorted
     ? `a request may name at most ${MAX_SEARCHED_RANGES} ranges and as many offsets`
     : "the ranges must be sorted, and must be neither empty nor overlap";
-  throw new TrilogError("invalid_argument", `Cannot search ${label}: ${reason}`);
+  throw new TrilogError(
+    "invalid_argument",
+    sentence`Cannot search ${partitionNoun(label)}: ${reason}`,
+  );
 }

@@ -18,6 +18,8 @@ import type { ServedPartition } from "../served_partition.ts";
 import { type ReportingPeers, VoterRoom } from "./voter_room.ts";
 import { isAmongFirst, type Writer } from "../../protocol/cluster/disk_writers.ts";
 import { COORDINATOR_TOPIC } from "../../protocol/mod.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { partitionNoun } from "../../protocol/nouns.ts";
 
 export interface BrokerSpace {
   readonly local: DiskSpace;
@@ -118,10 +120,12 @@ export class GroupSpace implements ReplicaSpace {
     const reason = hasSpace ? "the disks of too many replicas are full" : "the disk is full";
     const purpose = writer === "streams" ? "jobs and keys" : "finishing jobs";
     const exception = this.isFull() ? "" : `, apart from a margin for ${purpose}`;
+    const advice = "Free disk space, lower a retention limit or delete a topic";
     return new TrilogError(
       "disk_full",
-      `Cannot ${action} ${this.served.label}: ${reason}${exception}. Free disk space, lower a ` +
-        "retention limit or delete a topic",
+      sentence`Cannot ${action} ${
+        partitionNoun(this.served.label)
+      }: ${reason}${exception}. ${advice}`,
     );
   }
 
@@ -149,7 +153,10 @@ export function prioritizeCleanup(partition: ServedPartition, { local }: BrokerS
         return local.disk.writeFor("data", append);
       }
       const reason = "the rest of the disk is kept for jobs and keys. Free disk space";
-      throw new TrilogError("disk_full", `Cannot replicate ${partition.label}: ${reason}`);
+      throw new TrilogError(
+        "disk_full",
+        sentence`Cannot replicate ${partitionNoun(partition.label)}: ${reason}`,
+      );
     }
     local.disk.writeFor("cleanup", () => {
       const isRollEntry = entries.length > 0 && commandKindOf(entries[0].data) === "stamp";

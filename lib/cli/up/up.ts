@@ -5,9 +5,8 @@
 
 import { join } from "@std/path";
 import { unlessAborted } from "../../base/async/abort.ts";
-import { sentenceOf, toTrilogError, TrilogError } from "../../base/errors.ts";
+import { TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
-import { phrase, sentence } from "../../base/text/sentence.ts";
 import { DenoDisk } from "../../consensus/storage/disks/deno_disk.ts";
 import { LOCK_FILE } from "../../consensus/storage/directory/layout.ts";
 import { ManagerChanges } from "../cluster/managers.ts";
@@ -65,7 +64,6 @@ export async function runCluster(
     const report = (text: string) => printError(terminal, text);
     if (!json) report(`data and logs: ${flags.data}`);
     const ready = startOnFreePorts(cluster, plan, report)
-      .catch(rethrowWithPortHint)
       .then(() => whenReady(plan, clientAccess(flags), report, startedMs));
     if (await unlessAborted(ready, signal) === null) return 0;
     // An earlier run may have created the cluster with fewer managers. The new managers, whose data
@@ -96,24 +94,14 @@ async function startOnFreePorts(
   report: (text: string) => void,
 ): Promise<void> {
   const servers = [...managers, ...brokers];
-  const blocked = servers.find(({ address }) => isAddressInUse(address));
-  if (blocked !== undefined) {
-    const inUse = phrase("address_in_use", "the address is in use");
-    const reason = sentence`cannot listen on ${blocked.address}: ${inUse}`;
-    throw new TrilogError("address_in_use", sentence`Cannot start ${blocked.id}: ${reason}`);
+  for (const { id, address, http } of servers) {
+    const taken = [address, http].find((one) => one && isAddressInUse(one));
+    if (taken === undefined) continue;
+    const advice = `use --base-port to choose other ports${SUSPENSION_ADVICE}`;
+    const reason = `cannot listen on ${taken}: the address is in use; ${advice}`;
+    throw new TrilogError("address_in_use", `Cannot start ${id}: ${reason}`);
   }
   await cluster.start(servers, report);
-}
-
-/** Rethrows an error, and adds a hint about `--base-port` if a port is in use. */
-function rethrowWithPortHint(thrown: unknown): never {
-  const error = toTrilogError(thrown);
-  // A taken port of the HTTP API has another code than `address_in_use`.
-  if (!sentenceOf(error).has("address_in_use")) throw thrown;
-  // The error of a server that has lost a race for its port has the advice already.
-  const reason = sentenceOf(error).in({ end_suspended_process: () => "" });
-  const message = `${reason}; use --base-port to choose other ports${SUSPENSION_ADVICE}`;
-  throw new TrilogError(error.code, message, { cause: thrown });
 }
 
 async function showReady(plan: Plan, cluster: LocalCluster, output: ResultOutput): Promise<void> {

@@ -3,7 +3,6 @@
 import { TrilogError } from "../../base/errors.ts";
 import { visible } from "../../base/text/visible.ts";
 import { sentence } from "../../base/text/sentence.ts";
-import { releasedSentence } from "../../base/compat/released_phrases.ts";
 import { groupNoun } from "../../protocol/nouns.ts";
 import { stemOfJob } from "../../protocol/jobs/reruns.ts";
 import { formatJobAddress } from "../../protocol/jobs/job_address.ts";
@@ -48,7 +47,7 @@ export async function findJob(
   const detail = (denial ?? omissions[0])?.message.replace(/\.$/, "");
   const reason = detail === undefined
     ? sentence`${groupNoun(group)} has no such job`
-    : sentence`the search missed it. ${releasedSentence(detail)}`;
+    : sentence`the search missed it. ${detail}`;
   const message = sentence`Cannot find job ${filter.address ?? visible(id!)}: ${reason}`;
   throw new TrilogError(denial === undefined ? "no_such_job" : "not_authorized", message);
 }

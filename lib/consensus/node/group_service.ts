@@ -29,7 +29,6 @@ import {
   type SessionId,
   SessionMachine,
   sessionResponses,
-  withoutRefusedCommands,
 } from "./sessions.ts";
 import { SessionWindow } from "./session_window.ts";
 import { type Outcome, responseOf, TurnBatches } from "./turn_batches.ts";
@@ -49,8 +48,6 @@ export interface GroupServiceOptions extends Omit<NodeContext, "logger"> {
   readonly waitingFor?: () => Text;
   /** The read mode. The default is `index`. */
   readonly reads?: ReadMode | undefined;
-  /** Returns the response to a command that must not be evaluated again, or null. */
-  readonly earlierRefusal?: ((command: Uint8Array) => Packable) | undefined;
 }
 
 /** The method with which a node forwards a session command to the leader. */
@@ -262,10 +259,7 @@ export class GroupService {
       const state = `it has ${length} bytes and the limit is ${MAX_COMMAND_BYTES}`;
       throw new TrilogError("frame_too_large", `Cannot replicate command: ${state}`);
     }
-    const { earlierRefusal } = this.options;
-    const screened = earlierRefusal && withoutRefusedCommands(command, earlierRefusal);
-    const { response } = await this.replica().propose(screened?.command ?? command);
-    return screened?.complete(response) ?? response;
+    return (await this.replica().propose(command)).response;
   }
 
   private async openSession(endMs: number): Promise<SessionId> {

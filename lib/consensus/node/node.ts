@@ -71,8 +71,6 @@ export type DeduplicatingMachine = StateMachine & {
    * is part of new request ids.
    */
   readonly requestsSeen?: number;
-  /** Returns the response to a command that must not be evaluated again, or null. Only a leader asks. */
-  earlierRefusal?(command: Uint8Array): Packable;
 };
 
 export interface NodeOptions
@@ -226,8 +224,7 @@ export class Node {
       },
     };
     const waitingFor = () => this.bootstrap.waitingFor;
-    const earlierRefusal = this.machine.earlierRefusal?.bind(this.machine);
-    this.service = new GroupService({ ...context, random, waitingFor, reads, earlierRefusal });
+    this.service = new GroupService({ ...context, random, waitingFor, reads });
     this.membership = new MemberService({
       ...context,
       rules: { electionTimeoutMs, takeoverMs: options.takeoverMs ?? limits.takeoverMs, growth },

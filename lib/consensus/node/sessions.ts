@@ -38,7 +38,7 @@ const CommandKind = {
 /** The first element of a response. */
 const ResponseKind = { done: 0, refused: 1 } as const;
 
-/** MessagePack's nil, which every state machine refuses as malformed. */
+/** Below feature level 8, a leader stored MessagePack's nil in place of a refused request's copy. */
 const REFUSED_COPY = Uint8Array.of(0xc0);
 
 /** A session's id. It is the index of the entry that opened the session, so it is never reused. */
@@ -89,34 +89,6 @@ export function commandsOf(sessionCommand: Uint8Array): readonly Uint8Array[] {
   } catch {
     return [];
   }
-}
-
-export interface ScreenedCommand {
-  readonly command: Uint8Array;
-  /** Puts the refusals into the response to `command`. */
-  complete(response: Packable): Packable;
-}
-
-/**
- * Replaces the application's commands that have a refusal, or returns null if none has one. They
- * keep their positions, because the session may have stored the responses to the whole batch.
- */
-export function withoutRefusedCommands(
-  bytes: Uint8Array,
-  refusalOf: (command: Uint8Array) => Packable,
-): ScreenedCommand | null {
-  const refusals = commandsOf(bytes).map(refusalOf);
-  if (refusals.every((refusal) => refusal === null)) return null;
-  const request = requestOf(...unpack(bytes) as [number, Packable])!;
-  const commands = request.commands.map((one, at) => refusals[at] === null ? one : REFUSED_COPY);
-  return {
-    command: sessionCommand({ ...request, commands }),
-    complete(response) {
-      const [kind, content] = response as readonly [number, readonly Packable[]];
-      if (kind !== ResponseKind.done) return response;
-      return [kind, content.map((one, at) => refusals[at] ?? one)];
-    },
-  };
 }
 
 /**

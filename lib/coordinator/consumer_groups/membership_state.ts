@@ -29,12 +29,12 @@ import {
 } from "../../manager/metadata/groups/group_records.ts";
 import type { GroupsState, GroupTopic } from "../../manager/metadata/groups/group_state.ts";
 import { GENERATIONS } from "../../manager/metadata/groups/groups.ts";
-import { RefusedRequests } from "../../manager/metadata/refused_requests.ts";
 import { RequestResults, storedRequest } from "../../manager/metadata/requests.ts";
 import { sortedValues } from "../../manager/metadata/state.ts";
 import { AddedPartitions, storedAddedPartitions } from "./added_partitions.ts";
 import type { CommandOf } from "../commands.ts";
 import { storedRefusal, StoredRefusals } from "../../manager/metadata/stored_refusals.ts";
+import { refusal } from "../../base/refusals/refusal.ts";
 
 /**
  * The member id under which all members of a classic Kafka group commit offsets, because any of
@@ -70,8 +70,6 @@ export class MembershipState implements GroupsState {
   readonly kafkaGroups = new Map<string, KafkaGroup>();
   readonly requests = new RequestResults();
   readonly refusals = new StoredRefusals();
-  /** The refusals below feature level 8, which are not replicated. */
-  readonly refused = new RefusedRequests();
   /** Whether the import of groups from the managers has finished. */
   isImported = false;
   /** The latest epoch of the coordinator partition for which generations have been skipped. */
@@ -106,13 +104,11 @@ export class MembershipState implements GroupsState {
       return this.requests.once(requestId, name, context, () => {
         const decoded = command.fields.decode(fields, name, levelOf(context));
         const apply = () => command.apply(this, decoded, context);
-        const result = levelOf(context) >= LATE_COPIES_LEVEL
-          ? this.refusals.watch(requestId, command, apply)
-          : this.refused.watch(requestId, command.conclusive, apply);
+        const result = this.refusals.watch(requestId, command, levelOf(context), apply);
         return encodeSuccess(command.answer.encode(result));
       });
     } catch (thrown) {
-      if (thrown instanceof TrilogError) return encodeRefusal(thrown);
+      if (thrown instanceof TrilogError) return encodeRefusal(thrown, levelOf(context));
       throw thrown;
     }
   }
@@ -227,18 +223,20 @@ export class MembershipState implements GroupsState {
       : this.grantsOf(group).get(raftGroupId);
     if (grant?.owner === member && grant.generation === generation) return true;
     if (grant === undefined) return false;
-    const reason = `${grant.owner} has the partition in generation ${grant.generation}`;
-    const message =
-      `Cannot go on as ${member} of group ${name} in generation ${generation}: ${reason}`;
-    throw new TrilogError("fenced", message);
+    throw refusal("partition_reassigned", {
+      group: name,
+      member,
+      generation,
+      owner: String(grant.owner),
+      ownerGeneration: grant.generation,
+    });
   }
 
   /** Throws `fenced` if a classic Kafka group has members and `memberId` is not among them. */
   requireClassicMember(group: string, memberId: string): void {
     const members = this.kafkaGroups.get(group)?.members ?? [];
     if (members.length === 0 || members.some(({ joined }) => joined.id === memberId)) return;
-    const reason = `${memberId} is no longer a member`;
-    throw new TrilogError("fenced", `Cannot commit offsets of group ${group}: ${reason}`);
+    throw refusal("member_left", { group, member: memberId });
   }
 
   private grantsOf(group: ConsumerGroup): ReadonlyMap<string, GroupPartition> {

@@ -8,7 +8,7 @@
 import { ChangeNotifier } from "../../base/async/change_notifier.ts";
 import { BackgroundTasks } from "../../base/async/background_tasks.ts";
 import type { ResponseThrottle } from "../../base/load/response_throttle.ts";
-import { isErrorCode, TrilogError } from "../../base/errors.ts";
+import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import { Batcher } from "../../base/async/batcher.ts";
 import { limits } from "../../base/limits.ts";
 import { every, oncePerTurn, type PeriodicTask, whileNeeded } from "../../base/async/periodic.ts";
@@ -82,6 +82,7 @@ import {
   suspendMember,
   validateJoin,
 } from "../../manager/metadata/groups/groups.ts";
+import { errorOfReason } from "../../base/refusals/refusal.ts";
 
 export interface NativeGroupCoordinatorOptions extends GroupContext {
   /** Throws if the caller lacks permission to consume the topic. */
@@ -294,8 +295,8 @@ export class NativeGroupCoordinator {
       throw new TrilogError("unavailable", `Cannot join group ${group}: ${reason}`);
     }
     if (refusal !== null) {
-      const { code, message, retryable } = refusal;
-      throw new TrilogError(isErrorCode(code) ? code : "internal", message, { retryable });
+      const { code, reason, retryable } = refusal;
+      throw errorOfReason(code as ErrorCode, reason, { retryable });
     }
     this.liveness.recordHeartbeat(group, member, this.options.clock.monotonicMs());
     // A member that joins again under its id starts without an assignment.
@@ -363,7 +364,9 @@ export class NativeGroupCoordinator {
     await this.requirePermissions({ ...request, instance: null }, call);
     const { group, member } = request;
     await this.leaves.add({ group, member });
-    return { generation: requireGroup(this.options.machine.state, "leave", group).generation };
+    return {
+      generation: requireGroup(this.options.machine.state, "leave_group", group).generation,
+    };
   }
 
   /** Returns a batcher that turns the changes of existing members into commands. */
@@ -475,7 +478,7 @@ export class NativeGroupCoordinator {
     leadership.require("describe group");
     await leadership.barrier(call);
     await responseThrottle.acquire(call);
-    const group = requireGroup(machine.state, "describe", groupName);
+    const group = requireGroup(machine.state, "describe_group", groupName);
     const description = descriptionView(machine.state, group, (member) => {
       const lastHeartbeatMs = this.liveness.lastHeartbeatMs(groupName, member) ??
         kafkaMembers.lastHeartbeatMs(groupName, member);

@@ -80,7 +80,7 @@ export class OffsetStore {
   ): Packable {
     const partition = this.get(raftGroupId);
     if (partition === null) return null;
-    return catchRefusal(() => {
+    return catchRefusal({ level }, () => {
       // The log of a new coordinator partition is briefly at feature level 1. Decoding at level 2
       // is safe, because no build that is limited to level 1 hosts coordinator partitions.
       const command = decodeCommand(bytes, Math.max(level, COORDINATOR_LEVEL));

@@ -7,16 +7,15 @@
 
 import { equalBytes } from "../../base/encoding/bytes.ts";
 import * as t from "../../base/encoding/codec.ts";
-import { TrilogError } from "../../base/errors.ts";
 import { mixOf } from "../../base/encoding/mix.ts";
 import { pack, type Packable } from "../../base/encoding/msgpack.ts";
-import { groupedNumber } from "../../base/text/units.ts";
 import { responseCodec } from "../../partition/commands.ts";
 import { partitionRef } from "../../protocol/coordinators.ts";
 import { type ScheduleDefinition, scheduleDefinition } from "../../protocol/jobs/schedules.ts";
 import type { CommandOf } from "../commands.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../base/server_limits.ts";
 import { storedDate } from "../../base/time/time_kinds.ts";
+import { refusal } from "../../base/refusals/refusal.ts";
 
 /** The number of deletions whose retries are recognised. */
 const REMEMBERED_DELETIONS = 100;
@@ -147,9 +146,7 @@ export class ScheduleTable {
     const { name, target, definition, plannedAtMs, nextAtMs } = command;
     const existing = this.get(target.topic, name);
     if (existing === undefined && this.schedules.size >= this.limits.schedules) {
-      const reason = `the topics of its coordinator have ${groupedNumber(this.limits.schedules)} ` +
-        "schedules, which is the limit. Delete schedules, or use delayed jobs";
-      throw new TrilogError("storage_full", `Cannot set schedule ${name}: ${reason}`);
+      throw refusal("too_many_schedules", { name, max: this.limits.schedules });
     }
     if (this.schedules.size === 0) this.clock = { trustedMs: plannedAtMs, jumpedToMs: 0 };
     const keepsTicks = existing?.target.raftGroupId === target.raftGroupId &&

@@ -26,6 +26,7 @@ import { responseCodec } from "../../partition/commands.ts";
 import type { CommandOf } from "../commands.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../base/server_limits.ts";
 import { storedLogTime } from "../../base/time/time_kinds.ts";
+import { refusal } from "../../base/refusals/refusal.ts";
 
 const identity = t.record(producer);
 /** The response to `begin_producer`, `join_transaction` and `end_transaction`. */
@@ -197,8 +198,7 @@ export class TransactionTable {
     const existing = this.require(id, requester);
     if (existing.state !== "open") {
       // The text means that no participant was added, or that the other outcome was decided.
-      const reason = "nothing takes part in one, or it has ended otherwise";
-      throw new TrilogError("no_transaction", `Cannot end transaction of ${id}: ${reason}`);
+      throw refusal("no_open_transaction", { id });
     }
     if (ticket !== null && ticket !== ticketOf(existing)) throw staleTicket(id);
     const { producerId, producerEpoch } = existing;
@@ -272,8 +272,7 @@ export class TransactionTable {
   private require(id: string, requester: ProducerIdentity): Transaction {
     const existing = this.ids.get(id);
     if (existing === undefined) {
-      const reason = "the id is not known, or was not used for a long time: begin anew";
-      throw new TrilogError("no_such_producer", `Cannot go on as ${id}: ${reason}`);
+      throw refusal("transactional_id_missing", { id });
     }
     if (isSame(existing, requester)) return existing;
     throw fenced(id, requester);
@@ -290,8 +289,7 @@ export class TransactionTable {
     }
     if (this.ids.size < transactionalIds) return;
     // The text means that all ids of this coordinator partition ("home") are in use.
-    const reason = `${transactionalIds} others of its home have open transactions`;
-    throw new TrilogError("overloaded", `Cannot begin transactions under another id: ${reason}`);
+    throw refusal("too_many_transactions", { max: transactionalIds });
   }
 }
 
@@ -320,9 +318,8 @@ function mayJoin(existing: Transaction, ticket: string): boolean {
   return ticket === ticketOf(existing, false) || ticket === ticketOf(existing, true);
 }
 
-export function staleTicket(producer: string): TrilogError {
-  const reason = "the request may belong to an earlier transaction; send it again";
-  return new TrilogError("stale_sequence", `Cannot continue as ${producer}: ${reason}`);
+function staleTicket(id: string): TrilogError {
+  return refusal("stale_ticket", { id });
 }
 
 /** Returns whether all participants of the last transaction have acknowledged its outcome. */
@@ -350,15 +347,12 @@ function nextIdentity(
 }
 
 function fenced(id: string, { producerEpoch }: ProducerIdentity): TrilogError {
-  const reason = `epoch ${producerEpoch} is over: another program has taken the id, or its ` +
-    "transaction was open for too long and was aborted";
-  return new TrilogError("producer_fenced", `Cannot go on as ${id}: ${reason}`);
+  return refusal("transactional_id_fenced", { id, epoch: producerEpoch });
 }
 
 export function notClosedError(id: string): TrilogError {
   // The text means that some participant has not acknowledged the last outcome yet.
-  const reason = "its last transaction is not closed everywhere yet";
-  return new TrilogError("unavailable", `Cannot go on as ${id}: ${reason}`);
+  return refusal("transaction_not_closed", { id });
 }
 
 const storedList = t.list(stored);

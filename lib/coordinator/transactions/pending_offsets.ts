@@ -8,14 +8,13 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { TrilogError } from "../../base/errors.ts";
 import { OFFSET_ORDER_LEVEL, TRANSACTION_TICKETS_LEVEL } from "../../base/stored_levels.ts";
 import { mixOf } from "../../base/encoding/mix.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import { responseCodec } from "../../partition/commands.ts";
 import type { ProducerIdentity } from "../../protocol/transactional_ids.ts";
 import { type Decision, decision, type EndedTransaction } from "../../protocol/transactions.ts";
-import { staleTicket } from "./machine.ts";
+import { refusal } from "../../base/refusals/refusal.ts";
 
 const pendingOffset = t.record({
   /** The Raft group id of the partition. */
@@ -101,8 +100,7 @@ export class PendingOffsets {
   requireOpen({ producerId }: ProducerIdentity, lastDecision: Decision | null): void {
     const last = this.decisionOf(producerId);
     if (last === null || !isNewer(last, lastDecision)) return;
-    const reason = "its transaction has ended meanwhile";
-    throw new TrilogError("no_transaction", `Cannot keep offsets of a producer: ${reason}`);
+    throw refusal("offsets_after_transaction");
   }
 
   /**
@@ -120,7 +118,7 @@ export class PendingOffsets {
    */
   requireTicket(producer: ProducerIdentity, ticket: string): void {
     if (this.lastChangeOf(producer) === 0 || ticket === this.ticketOf(producer)) return;
-    throw staleTicket(`producer ${producer.producerId}`);
+    throw refusal("stale_offsets_ticket", { producer: producer.producerId });
   }
 
   private lastChangeOf({ producerId, producerEpoch }: ProducerIdentity): number {

@@ -4,7 +4,7 @@
  */
 
 import { errorAction } from "../../base/async/failures.ts";
-import { outgoingSentence, type TrilogError } from "../../base/errors.ts";
+import { sentenceOf, type TrilogError } from "../../base/errors.ts";
 import type { PhraseKind } from "../../base/text/phrases.ts";
 
 const NOUNS: readonly PhraseKind[] = ["group", "leading_group", "this_group", "topic"];
@@ -19,7 +19,7 @@ export type FailurePhrase = {
 
 /** Returns the phrases in their order. An action on a partition is one phrase as a whole. */
 export function failurePhrases(error: TrilogError): FailurePhrase[] {
-  const placed = outgoingSentence(error).placedPhrases();
+  const placed = sentenceOf(error).placedPhrases();
   const action = String(errorAction(error));
   const isOnPartition = placed
     .some(({ start, phrase }) => phrase.kind === "partition" && start < action.length);

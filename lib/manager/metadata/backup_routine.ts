@@ -5,9 +5,9 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { TrilogError } from "../../base/errors.ts";
 import { BACKUP_ROUTINE_LEVEL } from "../../base/stored_levels.ts";
 import { change } from "./command.ts";
+import { refusal } from "../../base/refusals/refusal.ts";
 
 export const setBackupRoutine = change({
   name: "backups.set_routine",
@@ -28,9 +28,7 @@ export const beginBackup = change({
   apply(state, { dateMs }) {
     // An empty cluster that has replaced a lost one must not supply the latest backup.
     if (state.backupRoutine === null) {
-      const reason = "this cluster expects no backups. If it replaces a lost cluster, restore " +
-        "that first. Otherwise run `trilog cluster backups --every 15m`";
-      throw new TrilogError("invalid_argument", `Cannot take a routine backup: ${reason}`);
+      throw refusal("no_backup_routine");
     }
     state.backupRoutine = { ...state.backupRoutine, begunAtMs: dateMs };
   },
@@ -43,8 +41,7 @@ export const confirmBackup = change({
   apply(state) {
     const routine = state.backupRoutine;
     if (routine === null || routine.begunAtMs === null) {
-      const reason = "`trilog cluster backup --routine` has taken none of this cluster";
-      throw new TrilogError("invalid_argument", `Cannot record a stored backup: ${reason}`);
+      throw refusal("no_routine_backup");
     }
     state.backupRoutine = { ...routine, storedAtMs: routine.begunAtMs };
   },

@@ -11,7 +11,7 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { type ErrorCode, TrilogError } from "../../base/errors.ts";
+import { TrilogError } from "../../base/errors.ts";
 import {
   CLOSED_CLUSTERS_LEVEL,
   COMBINED_SERVERS_LEVEL,
@@ -23,6 +23,7 @@ import { change, command, leaderChange } from "./command.ts";
 import { recordFailure } from "./leader_rack.ts";
 import { withoutReplica } from "./reports.ts";
 import { type Broker, type MetadataState, sortedValues } from "./state.ts";
+import { refusal } from "../../base/refusals/refusal.ts";
 
 /** Returns the cluster id. Throws `unavailable` if the cluster is not initialised yet. */
 export function requireClusterId(
@@ -42,10 +43,7 @@ export const initialise = change({
   fields: t.record({ clusterId: t.token, isClosed: t.since(CLOSED_CLUSTERS_LEVEL, t.flag, false) }),
   apply(state, { clusterId, isClosed }) {
     if (state.clusterId !== "" && state.clusterId !== clusterId) {
-      throw new TrilogError(
-        "wrong_cluster",
-        `Cannot initialise cluster ${clusterId}: it is cluster ${state.clusterId} already`,
-      );
+      throw refusal("other_cluster", { given: clusterId, stored: state.clusterId });
     }
     if (state.clusterId === "") {
       state.clusterId = clusterId;
@@ -117,18 +115,16 @@ function admitBroker(state: MetadataState, fields: RegisterFields, timeMs: numbe
 }
 
 function refuseForeignIdentity(state: MetadataState, { id, replicaId }: RegisterFields): void {
-  const refusal = (code: ErrorCode, reason: string) =>
-    new TrilogError(code, `Cannot register broker ${id}: ${reason}`);
   if (state.removed.has(replicaId)) {
-    const advice = "With an empty data directory it returns as a new one";
-    throw refusal("superseded", `identity ${replicaId} was removed from the cluster. ${advice}`);
+    throw refusal("identity_removed", { broker: id, identity: replicaId });
   }
   for (const broker of state.sortedBrokers()) {
     if (broker.superseded.includes(replicaId)) {
-      throw refusal("superseded", `identity ${replicaId} was replaced by ${broker.replicaId}`);
+      const successor = broker.replicaId;
+      throw refusal("identity_replaced", { broker: id, identity: replicaId, successor });
     }
     if (broker.replicaId === replicaId && broker.id !== id) {
-      throw refusal("invalid_argument", `its data directory belongs to broker ${broker.id}`);
+      throw refusal("identity_of_other_broker", { broker: id, owner: broker.id });
     }
   }
 }

@@ -1,25 +1,25 @@
 /**
  * MACHINE. This module defines the form of the metadata state machine's commands. A command has a
  * name, codecs for its fields and its result, and an `apply` function. `apply` either changes the
- * state and returns a result, or throws a `TrilogError` before it has changed anything. That error
+ * state and returns a result, or throws a `refusal` before it has changed anything. That error
  * is returned to the proposer as a refusal.
  *
  * A command is stored as `[request id or "", command name, fields]`. An administrative operation
  * has its {@link Actor} as a fourth element, so that the operation and its audit entry are applied
  * atomically. A result is encoded as `[true, result]` and a refusal as
- * `[false, wire error]`.
+ * `[false, [code, reason, retryable, null]]`.
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { errorFromWire, errorToWire, TrilogError, type WireError } from "../../base/errors.ts";
+import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import { levelTooLowError } from "../../base/levels.ts";
 import { FIRST_LEVEL, REPEATED_CHECKS_LEVEL } from "../../base/stored_levels.ts";
 import { type Packable, unpack } from "../../base/encoding/msgpack.ts";
 import { packStandard } from "../../base/encoding/standard_msgpack.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
-import { reworded } from "../../protocol/compat/released_refusals.ts";
 import { type Changed, changed, type ConclusiveRefusals } from "../../protocol/method.ts";
 import type { MetadataState } from "./state.ts";
+import { errorOfReason, reasonOf, type RefusalReason } from "../../base/refusals/refusal.ts";
 
 interface CommandBase<Fields, State> {
   readonly name: string;
@@ -154,8 +154,8 @@ export function encodeSuccess(response: Packable): Uint8Array {
   return packStandard([true, response]);
 }
 
-export function encodeRefusal(error: TrilogError): Uint8Array {
-  return packStandard([false, errorToWire(error)]);
+export function encodeRefusal(error: TrilogError, level: number): Uint8Array {
+  return packStandard([false, [error.code, reasonOf(error, level), error.retryable, null]]);
 }
 
 /** Decodes the result that `apply` returned, or throws the refusal. */
@@ -168,8 +168,8 @@ export function decodeCommandResult<Reply>(
     Packable,
   ];
   if (!isSuccess) {
-    const [code, message, retryable, leader] = content as unknown as WireError;
-    throw errorFromWire([code, reworded(message), retryable, leader]);
+    const [code, reason, retryable] = content as unknown as [ErrorCode, RefusalReason, boolean];
+    throw errorOfReason(code, reason, { retryable, answered: true });
   }
   return command.answer.decode(content, `answer to ${command.name}`);
 }

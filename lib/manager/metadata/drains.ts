@@ -3,7 +3,6 @@
  * first drained, which moves its replicas to other brokers, and then removed.
  */
 
-import { TrilogError } from "../../base/errors.ts";
 import { isValidName, limits } from "../../base/limits.ts";
 import { drainBrokerMethod, removeBrokerMethod } from "../../protocol/cluster/maintenance.ts";
 import { change } from "./command.ts";
@@ -13,6 +12,8 @@ import { cheapest, countServers, leaderRankOf } from "./placement.ts";
 import { hasRaisedReplicas, replicaCountOf } from "./replica_count.ts";
 import { type Broker, kindOf, type MetadataState, type MetadataView } from "./state.ts";
 import { usableLoads } from "./topics.ts";
+import { refusal } from "../../base/refusals/refusal.ts";
+import type { ActionName } from "../../base/refusals/actions.ts";
 
 /**
  * Starts or cancels the draining of a broker. A draining broker gets no new replicas and
@@ -24,7 +25,7 @@ export const drain = change({
   audit: ({ broker, draining }) => `${draining ? "drain" : "cancel drain of"} broker ${broker}`,
   fields: drainBrokerMethod.fields,
   apply(state, fields) {
-    const broker = existingBroker(state, "drain", fields.broker);
+    const broker = existingBroker(state, "drain_broker", fields.broker);
     if (state.draining.has(broker.id) === fields.draining) return;
     if (fields.draining) refuseTooFewOthers(state, broker);
     state.touch(true);
@@ -44,7 +45,7 @@ export const removeBroker = change({
   audit: ({ broker }) => `remove broker ${broker}`,
   fields: removeBrokerMethod.fields,
   apply(state, fields) {
-    const broker = existingBroker(state, "remove", fields.broker);
+    const broker = existingBroker(state, "remove_broker", fields.broker);
     refuseUnlessEmpty(state, broker);
     if (hasRaisedReplicas(state)) refuseTooFewRemaining(state, broker);
     state.touch(true);
@@ -54,14 +55,10 @@ export const removeBroker = change({
   },
 });
 
-function existingBroker(state: MetadataView, action: string, id: string): Broker {
+function existingBroker(state: MetadataView, action: ActionName, id: string): Broker {
   const broker = state.brokers.get(id);
   if (broker !== undefined) return broker;
-  const nameSuffix = isValidName(id) ? ` ${id}` : "";
-  throw new TrilogError(
-    "no_such_broker",
-    `Cannot ${action} broker${nameSuffix}: there is none of that name`,
-  );
+  throw refusal("broker_missing", { action, subject: isValidName(id) ? id : null });
 }
 
 /**
@@ -84,18 +81,14 @@ function refuseTooFewOthers(state: MetadataView, broker: Broker): void {
   if (shortage === null) return;
   const { running, needed } = shortage;
   if (hasRaisedReplicas(state)) {
-    throw new TrilogError(
-      "not_enough_brokers",
-      `Cannot drain broker ${broker.id}: ${needed} replicas need ${needed} other running servers, ` +
-        `but the cluster has ${running}. Start or add a server, or run ` +
-        `\`trilog cluster replicas ${limits.partitionReplicas}\``,
-    );
+    throw refusal("too_few_servers_to_drain", {
+      broker: broker.id,
+      needed,
+      running,
+      usual: limits.partitionReplicas,
+    });
   }
-  throw new TrilogError(
-    "not_enough_brokers",
-    `Cannot drain broker ${broker.id}: other brokers alive: ${running}; ` +
-      `${needed} are needed for the replicas of a partition`,
-  );
+  throw refusal("too_few_brokers_to_drain", { broker: broker.id, needed, running });
 }
 
 /** A broker can be empty without a drain, for example before the first topic exists. */
@@ -107,11 +100,12 @@ function refuseTooFewRemaining(state: MetadataView, broker: Broker): void {
   );
   const count = replicaCountOf(state);
   if (remaining >= count) return;
-  throw new TrilogError(
-    "not_enough_brokers",
-    `Cannot remove broker ${broker.id}: ${count} replicas need ${count} servers, and ${remaining} ` +
-      `would remain. Add a server, or run \`trilog cluster replicas ${limits.partitionReplicas}\``,
-  );
+  throw refusal("too_few_servers_remain", {
+    broker: broker.id,
+    count,
+    remaining,
+    usual: limits.partitionReplicas,
+  });
 }
 
 function movePreferredLeaders(state: MetadataState, replicaId: string): void {
@@ -140,18 +134,12 @@ function movePreferredLeaders(state: MetadataState, replicaId: string): void {
 function refuseUnlessEmpty(state: MetadataView, broker: Broker): void {
   const replicas = countHeldReplicas(state, broker.replicaId);
   if (replicas > 0) {
-    const advice = broker.alive ? "drain it first" : "they have to be replaced first";
-    throw new TrilogError(
-      "invalid_argument",
-      `Cannot remove broker ${broker.id}: it holds ${replicas} replicas, ${advice}`,
-    );
+    const subcode = broker.alive ? "broker_holds_replicas" : "dead_broker_holds_replicas";
+    throw refusal(subcode, { broker: broker.id, replicas });
   }
   const deleting = [...state.tombstones.values()]
     .filter(({ replicaId }) => replicaId === broker.replicaId).length;
   if (deleting === 0 || !broker.alive) return;
   // The deletion finishes within a few heartbeats, and clients retry the request until then.
-  throw new TrilogError(
-    "membership_change_in_progress",
-    `Cannot remove broker ${broker.id}: it is still deleting ${deleting} former replicas`,
-  );
+  throw refusal("broker_deletes_replicas", { broker: broker.id, deleting });
 }

@@ -6,7 +6,6 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { TrilogError } from "../../base/errors.ts";
 import { LEADER_RACK_LEVEL } from "../../base/stored_levels.ts";
 import { limits } from "../../base/limits.ts";
 import { setLeaderRackMethod } from "../../protocol/cluster/maintenance.ts";
@@ -15,6 +14,7 @@ import { assignReplicas } from "./moves.ts";
 import { cheapest, leaderRankOf, withLeader } from "./placement.ts";
 import { kindOf, type MetadataState, type MetadataView, type Partition } from "./state.ts";
 import { usableLoads } from "./topics.ts";
+import { refusal } from "../../base/refusals/refusal.ts";
 
 /** It also ends all probations, so an operator who has repaired a server need not wait. */
 export const setLeaderRack = change({
@@ -35,10 +35,8 @@ function refuseUnknownRack(state: MetadataView, rack: string): void {
   const racks = new Set(state.sortedBrokers().map((broker) => broker.rack));
   racks.delete("");
   if (racks.has(rack)) return;
-  const reason = racks.size === 0
-    ? "no broker has a rack. Start the servers with --rack"
-    : `no broker is in that rack. Choose one of ${[...racks].sort().join(", ")}`;
-  throw new TrilogError("invalid_argument", `Cannot set the leader rack to ${rack}: ${reason}`);
+  if (racks.size === 0) throw refusal("no_racks", { rack });
+  throw refusal("unknown_rack", { rack, racks: [...racks].sort().join(", ") });
 }
 
 /** Ends an active probation, or forgets one that has ended, unless it has changed since `version`. */

@@ -11,8 +11,8 @@
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
 import { concatBytes, utf8 } from "../../base/encoding/bytes.ts";
-import { levelOf } from "../../base/levels.ts";
-import { BACKDATED_STATE_LEVEL, FIRST_LEVEL, LATE_COPIES_LEVEL } from "../../base/stored_levels.ts";
+import { levelOf, SERVED_LEVEL } from "../../base/levels.ts";
+import { BACKDATED_STATE_LEVEL, FIRST_LEVEL } from "../../base/stored_levels.ts";
 import { limits } from "../../base/limits.ts";
 import { mixOf } from "../../base/encoding/mix.ts";
 import { pack, type Packable, packListHead, unpack } from "../../base/encoding/msgpack.ts";
@@ -28,7 +28,6 @@ import {
   registerBroker,
   replaceBroker,
 } from "./brokers.ts";
-import { RefusedRequests } from "./refused_requests.ts";
 import {
   type Actor,
   actorCodec,
@@ -137,7 +136,6 @@ export class MetadataMachine implements StateMachine {
   /** Counts the applied commands and restored snapshots. It is not part of the replicated state. */
   revision = 0;
   private current = new MetadataState();
-  private readonly refused = new RefusedRequests();
   private readonly placementListeners: (() => void)[] = [];
   private readonly groupListeners: (() => void)[] = [];
   private readonly moveListeners: (() => void)[] = [];
@@ -186,7 +184,7 @@ export class MetadataMachine implements StateMachine {
       if (this.current.counters.get(USERS) !== users) notify(this.userListeners);
       return result;
     } catch (thrown) {
-      if (thrown instanceof TrilogError) return encodeRefusal(thrown);
+      if (thrown instanceof TrilogError) return encodeRefusal(thrown, levelOf(context));
       throw thrown;
     }
   }
@@ -196,15 +194,6 @@ export class MetadataMachine implements StateMachine {
     this.revision += 1;
     notify(this.placementListeners);
     notify(this.userListeners);
-  }
-
-  /** Returns the response to a command whose request was refused conclusively below level 8, or null. */
-  earlierRefusal(command: Uint8Array): Uint8Array | null {
-    if (this.refused.isEmpty) return null;
-    const parts = unpack(command);
-    const requestId = Array.isArray(parts) ? parts[0] : null;
-    const refusal = typeof requestId === "string" ? this.refused.refusalOf(requestId) : undefined;
-    return refusal === undefined ? null : encodeRefusal(refusal);
   }
 
   /**
@@ -218,7 +207,7 @@ export class MetadataMachine implements StateMachine {
       if (section === undefined) throw malformed("there is no such section");
       return encodeSuccess([...section.save(this.current)]);
     } catch (thrown) {
-      return encodeRefusal(toTrilogError(thrown));
+      return encodeRefusal(toTrilogError(thrown), SERVED_LEVEL);
     }
   }
 
@@ -297,10 +286,7 @@ export class MetadataMachine implements StateMachine {
       refuseFrozenGroupCommand(command, level);
       const fields = command.fields.decode(packedFields, command.name, level);
       const run = () => command.apply(this.current, fields, context);
-      const apply = () =>
-        level >= LATE_COPIES_LEVEL
-          ? this.current.refusals.watch(requestId, command, run)
-          : this.refused.watch(requestId, command.conclusive, run);
+      const apply = () => this.current.refusals.watch(requestId, command, level, run);
       const action = actor === null ? null : command.audit?.(fields, this.current) ?? null;
       const result = action === null
         ? apply()

@@ -6,7 +6,6 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { TrilogError } from "../../base/errors.ts";
 import { levelOf } from "../../base/levels.ts";
 import { MIN_REPLICAS_LEVEL, REPLICA_COUNT_LEVEL } from "../../base/stored_levels.ts";
 import { isValidName, limits } from "../../base/limits.ts";
@@ -23,6 +22,8 @@ import {
   type Partition,
   tombstoneKey,
 } from "./state.ts";
+import { refusal } from "../../base/refusals/refusal.ts";
+import { type Action, type ActionName } from "../../base/refusals/actions.ts";
 
 export const movePartition = change({
   name: "partitions.place",
@@ -30,7 +31,7 @@ export const movePartition = change({
     `move partition ${topic}/${partition} to ${brokers.join(",")}`,
   fields: movePartitionMethod.fields,
   apply(state, fields) {
-    const before = existingPartition(state, "move", fields);
+    const before = existingPartition(state, "move_partition", fields);
     const replicas = requestedReplicas(state, before, fields);
     state.pinned.add(before.raftGroupId);
     if (before.replicas.join() === replicas.join()) return;
@@ -151,20 +152,19 @@ export function assignReplicas(
 /** Returns the named partition. Throws `no_such_topic` or `no_such_partition`. */
 export function existingPartition(
   state: MetadataView,
-  action: string,
+  action: ActionName,
   fields: { readonly topic: string; readonly partition: number },
 ): Partition {
   const topic = state.topics.get(fields.topic);
   if (topic === undefined) {
-    const message = `Cannot ${action} partition: there is no topic of that name`;
-    throw new TrilogError("no_such_topic", message);
+    throw refusal("named_topic_missing", { action, subject: null });
   }
   if (fields.partition >= topic.partitions.length) {
-    throw new TrilogError(
-      "no_such_partition",
-      `Cannot ${action} partition ${topic.name}/${fields.partition}: the topic has ` +
-        `${topic.partitions.length} partitions`,
-    );
+    throw refusal("partition_missing", {
+      action,
+      subject: `${topic.name}/${fields.partition}`,
+      count: topic.partitions.length,
+    });
   }
   return topic.partitions[fields.partition];
 }
@@ -175,40 +175,36 @@ function requestedReplicas(
   partition: Partition,
   fields: t.Decoded<typeof movePartition.fields>,
 ): string[] {
-  const action = `move partition ${fields.topic}/${fields.partition}`;
+  const action: Action = {
+    action: "move_partition",
+    subject: `${fields.topic}/${fields.partition}`,
+  };
   const { brokers } = fields;
   const replicationFactor = replicationFactorOf(state);
   if (brokers.length !== replicationFactor || new Set(brokers).size !== replicationFactor) {
-    const message = `Cannot ${action}: ${replicationFactor} different brokers are needed`;
-    throw new TrilogError("invalid_argument", message);
+    throw refusal("targets_miscounted", { ...action, count: replicationFactor });
   }
   const replicas = brokers.map((id) => {
     const broker = state.brokers.get(id);
     if (broker === undefined) {
-      const nameSuffix = isValidName(id) ? ` ${id}` : " of that name";
-      throw new TrilogError("no_such_broker", `Cannot ${action}: there is no broker${nameSuffix}`);
+      throw isValidName(id)
+        ? refusal("target_missing", { ...action, broker: id })
+        : refusal("target_invalid", action);
     }
     if (!partition.replicas.includes(broker.replicaId)) refuseNewReplica(state, action, broker);
     if (state.tombstones.has(tombstoneKey(broker.replicaId, partition.raftGroupId))) {
-      throw new TrilogError(
-        "unavailable",
-        `Cannot ${action}: broker ${id} is still deleting its former replica`,
-      );
+      throw refusal("target_deletes_replica", { ...action, broker: id });
     }
     return broker.replicaId;
   });
   const shared = replicas.filter((id) => sharesServer(state, id, replicas));
   if (shared.length === 0) return replicas;
   const names = shared.map((id) => state.brokerOf(id)!.id).join(", ");
-  const message = `Cannot ${action}: ${names} are on one server, which may have one copy only`;
-  throw new TrilogError("invalid_argument", message);
+  throw refusal("targets_share_server", { ...action, brokers: names });
 }
 
 /** Throws unless the broker can create a new replica, which a dead or draining broker cannot. */
-function refuseNewReplica(state: MetadataView, action: string, { id, alive }: Broker): void {
+function refuseNewReplica(state: MetadataView, action: Action, { id, alive }: Broker): void {
   if (alive && !state.draining.has(id)) return;
-  const reason = alive ? "is being drained (cluster drain --cancel ends that)" : "is dead";
-  throw new TrilogError("unavailable", `Cannot ${action}: broker ${id} ${reason}`, {
-    retryable: false,
-  });
+  throw refusal(alive ? "target_drained" : "target_dead", { ...action, broker: id });
 }

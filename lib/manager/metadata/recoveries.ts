@@ -18,7 +18,6 @@
  */
 
 import type * as t from "../../base/encoding/codec.ts";
-import { TrilogError } from "../../base/errors.ts";
 import { levelOf } from "../../base/levels.ts";
 import { SALVAGE_LEVEL } from "../../base/stored_levels.ts";
 import { limits } from "../../base/limits.ts";
@@ -29,6 +28,7 @@ import { existingPartition, mayHold } from "./moves.ts";
 import { kindOf, type MetadataState, type MetadataView, type Partition } from "./state.ts";
 import { isUsable, type PlacementBroker, serverOf } from "./placement.ts";
 import { placementBrokers } from "./topics.ts";
+import { refusal } from "../../base/refusals/refusal.ts";
 
 type RecoverFields = t.Decoded<typeof recoverPartitionMethod.fields>;
 
@@ -37,7 +37,7 @@ export const recover = change({
   audit: ({ topic, partition }) => `recover partition ${topic}/${partition} with loss`,
   fields: recoverPartitionMethod.fields,
   apply(state, fields, context) {
-    const before = existingPartition(state, "recover", fields);
+    const before = existingPartition(state, "recover_partition", fields);
     validateRecovery(state, before, fields, levelOf(context));
     const { raftGroupId } = before;
     const endOffset = Math.max(fields.endOffset, before.endOffset);
@@ -83,19 +83,17 @@ function validateRecovery(
   fields: RecoverFields,
   level: number,
 ): void {
-  const refuse = (reason: string) =>
-    new TrilogError(
-      "invalid_argument",
-      `Cannot recover partition ${fields.topic}/${fields.partition}: ${reason}`,
-    );
-  if (fields.epoch !== partition.epoch) throw refuse(`it is in epoch ${partition.epoch} already`);
+  const named = { partition: `${fields.topic}/${fields.partition}` };
+  if (fields.epoch !== partition.epoch) {
+    throw refusal("already_recovered", { ...named, epoch: partition.epoch });
+  }
   if (!hasLostAnyQuorum(state, partition, fields.quorums)) {
-    throw refuse("a majority of its replicas is alive and sound");
+    throw refusal("majority_intact", named);
   }
   const survivor = state.brokerOf(fields.survivor);
   const isEligible = level >= SALVAGE_LEVEL || !partition.quarantined.includes(fields.survivor);
   if (survivor?.alive !== true || !isEligible || !partition.placed.includes(fields.survivor)) {
-    throw refuse("the survivor is not a living broker with a sound replica of it");
+    throw refusal("invalid_survivor", named);
   }
 }
 

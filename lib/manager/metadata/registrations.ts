@@ -18,6 +18,8 @@ import {
 } from "../../protocol/registrations/manager_methods.ts";
 import type { MetadataState, MetadataView, Registration, Topic } from "./state.ts";
 import { createTopic } from "./topics.ts";
+import { refusal } from "../../base/refusals/refusal.ts";
+import type { Action } from "../../base/refusals/actions.ts";
 
 const kind = t.word<RegistrationKind>("producer", "consumer");
 
@@ -42,20 +44,25 @@ export const register = command({
     evictUnused(fields.kind, registered, context.timeMs);
     const { partition } = fields;
     if (fields.kind === "producer" && partition !== null) {
-      throw new TrilogError("invalid_argument", "Cannot register producer: it names a partition");
+      throw refusal("producer_names_partition");
     }
     if (createsTopic(fields, state)) {
       const settings = { retentionBytes: 0, retentionMs: state.defaultRetentionMs };
       createTopic.apply(state, { name: fields.topic, partitions: 1, settings }, context);
     }
-    const topic = existingTopic(state, `register ${fields.kind}`, fields.topic);
+    const topic = existingTopic(
+      state,
+      { action: `register_${fields.kind}`, subject: null },
+      fields.topic,
+    );
     const partitions = topic.partitions.length;
     if (partition !== null && partition >= partitions) {
-      throw new TrilogError(
-        "no_such_partition",
-        `Cannot register ${fields.kind} of ${topic.name}: there are ${partitions} partitions and ` +
-          `no partition ${partition}`,
-      );
+      throw refusal("registered_partition_missing", {
+        kind: fields.kind,
+        topic: topic.name,
+        count: partitions,
+        partition,
+      });
     }
     const id = state.nextNumber(fields.kind);
     registered.set(id, {
@@ -129,14 +136,16 @@ export function registrationView(
   id: number,
   topicName: string,
 ): RegistrationResponse {
-  const topic = existingTopic(state, `use ${kind} ${id}`, topicName);
+  const topic = existingTopic(state, { action: `use_${kind}`, subject: id }, topicName);
   const existing = (kind === "producer" ? state.producers : state.consumers).get(id);
   if (existing === undefined || existing.retired) throw unknownRegistration("use", kind, id);
   if (existing.topicNumber !== topic.number) {
-    throw new TrilogError(
-      "wrong_topic",
-      `Cannot use ${kind} ${id} for topic ${topicName}: it is registered for ${existing.topic}`,
-    );
+    throw refusal("registered_for_other_topic", {
+      kind,
+      id,
+      topic: topicName,
+      registered: existing.topic,
+    });
   }
   return {
     partition: existing.partition,
@@ -150,10 +159,10 @@ function registrationsOf(state: MetadataState, kind: RegistrationKind): Map<numb
   return kind === "producer" ? state.producers : state.consumers;
 }
 
-function existingTopic(state: MetadataView, operation: string, name: string): Topic {
+function existingTopic(state: MetadataView, action: Action, name: string): Topic {
   const topic = state.topics.get(name);
   if (topic !== undefined) return topic;
-  throw new TrilogError("no_such_topic", `Cannot ${operation}: there is no topic of that name`);
+  throw refusal("named_topic_missing", action);
 }
 
 /**
@@ -183,17 +192,13 @@ function evictUnused(
   }
   if (registered.size < limit) return;
   // A retry would not help, because an operator has to delete registrations.
-  const state = `there are ${registered.size} in use, which is the limit`;
-  throw new TrilogError("overloaded", `Cannot register ${kind}: ${state}`, { retryable: false });
+  throw refusal("too_many_registrations", { kind, count: registered.size });
 }
 
 export function unknownRegistration(
-  operation: string,
+  operation: "use" | "delete",
   kind: RegistrationKind,
   id: number,
 ): TrilogError {
-  return new TrilogError(
-    `no_such_${kind}`,
-    `Cannot ${operation} ${kind} ${id}: it is not registered`,
-  );
+  return refusal(`${kind}_unregistered`, { action: `${operation}_${kind}`, subject: id });
 }

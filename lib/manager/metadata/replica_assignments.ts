@@ -4,7 +4,6 @@
  * moved.
  */
 
-import { TrilogError } from "../../base/errors.ts";
 import { REPLICA_ASSIGNMENTS_LEVEL } from "../../base/stored_levels.ts";
 import { isValidName } from "../../base/limits.ts";
 import {
@@ -18,6 +17,8 @@ import { replicationFactorOf } from "./replication_factor.ts";
 import { type Broker, kindOf, type MetadataState, type MetadataView } from "./state.ts";
 import { createConfiguredTopic } from "./topic_options.ts";
 import { alterTopic, existingTopic, placementBrokers, refuseTooFewBrokers } from "./topics.ts";
+import { refusal } from "../../base/refusals/refusal.ts";
+import type { Action } from "../../base/refusals/actions.ts";
 
 type Assignments = readonly (readonly string[])[];
 
@@ -31,9 +32,13 @@ export const createAssignedTopic = change({
     const { name, partitions } = topic;
     // Programs that create a topic only if it is missing rely on `topic_exists`, so the assignments
     // of an existing topic are not checked.
-    const placements = state.topics.has(name) || !isValidName(name)
-      ? []
-      : placementsOf(state, `create topic ${name}`, name, partitions, assignments);
+    const placements = state.topics.has(name) || !isValidName(name) ? [] : placementsOf(
+      state,
+      { action: "create_topic", subject: name },
+      name,
+      partitions,
+      assignments,
+    );
     createConfiguredTopic.apply(state, topic, context);
     placeNewPartitions(state, name, placements);
   },
@@ -45,8 +50,14 @@ export const addAssignedPartitions = change({
   audit: ({ name }) => `alter topic ${name}`,
   fields: addAssignedPartitionsMethod.fields,
   apply(state, { name, partitions, assignments }, context) {
-    const added = partitions - existingTopic(state, "alter", name).partitions.length;
-    const placements = placementsOf(state, `alter topic ${name}`, name, added, assignments);
+    const added = partitions - existingTopic(state, "alter_topic", name).partitions.length;
+    const placements = placementsOf(
+      state,
+      { action: "alter_topic", subject: name },
+      name,
+      added,
+      assignments,
+    );
     alterTopic.apply(state, { name, partitions, retentionBytes: null, retentionMs: null }, context);
     placeNewPartitions(state, name, placements);
   },
@@ -55,13 +66,13 @@ export const addAssignedPartitions = change({
 /** Returns the replica ids for `count` new partitions, or throws if an assignment is invalid. */
 function placementsOf(
   state: MetadataState,
-  action: string,
+  action: Action,
   name: string,
   count: number,
   assignments: Assignments,
 ): string[][] {
   if (assignments.length !== count) {
-    throw invalid(action, `${assignments.length} assignments are given for ${count} partitions`);
+    throw refusal("assignments_miscounted", { ...action, given: assignments.length, count });
   }
   refuseTooFewBrokers(action, state);
   const assigned = assignments.map((names) => assignedReplicas(state, action, names));
@@ -71,27 +82,31 @@ function placementsOf(
     const dead = voters.map((id) => state.brokerOf(id)!).filter(({ alive }) => !alive);
     if (2 * dead.length < voters.length) continue;
     const names = dead.map(({ id }) => id).join(", ");
-    throw invalid(action, `a partition could not elect a leader without the dead brokers ${names}`);
+    throw refusal("assignment_lacks_majority", { ...action, brokers: names });
   }
   return placements;
 }
 
-function assignedReplicas(state: MetadataView, action: string, names: readonly string[]): string[] {
+function assignedReplicas(state: MetadataView, action: Action, names: readonly string[]): string[] {
   const max = replicationFactorOf(state);
   if (names.length === 0 || names.length > max) {
-    throw invalid(action, `an assignment must name 1 to ${max} brokers, not ${names.length}`);
+    throw refusal("invalid_assignment_size", { ...action, max, given: names.length });
   }
   const brokers = names.map((name) => usableBroker(state, action, name));
   if (countServers(brokers) === brokers.length) return brokers.map(({ replicaId }) => replicaId);
-  throw invalid(action, `the brokers ${names.join(", ")} are not all on different servers`);
+  throw refusal("assignment_shares_server", { ...action, brokers: names.join(", ") });
 }
 
-function usableBroker(state: MetadataView, action: string, name: string): Broker {
+function usableBroker(state: MetadataView, action: Action, name: string): Broker {
   const broker = state.brokers.get(name);
   if (broker === undefined) {
-    throw invalid(action, `there is no broker ${isValidName(name) ? name : "of that name"}`);
+    throw isValidName(name)
+      ? refusal("assigned_broker_missing", { ...action, broker: name })
+      : refusal("assigned_broker_invalid", action);
   }
-  if (state.draining.has(name)) throw invalid(action, `broker ${name} is being drained`);
+  if (state.draining.has(name)) {
+    throw refusal("assigned_broker_drained", { ...action, broker: name });
+  }
   return broker;
 }
 
@@ -107,8 +122,4 @@ function placeNewPartitions(state: MetadataState, name: string, placements: Assi
   }));
   state.setTopic({ ...topic, partitions: [...topic.partitions.slice(0, first), ...added] });
   for (const { raftGroupId } of added) state.pinned.add(raftGroupId);
-}
-
-function invalid(action: string, reason: string): TrilogError {
-  return new TrilogError("invalid_argument", `Cannot ${action}: ${reason}`);
 }

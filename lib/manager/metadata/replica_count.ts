@@ -5,12 +5,12 @@
  */
 
 import { REPLICA_COUNT_LEVEL } from "../../base/stored_levels.ts";
-import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { setReplicaCountMethod } from "../../protocol/cluster/maintenance.ts";
 import { change } from "./command.ts";
 import { countServers } from "./placement.ts";
 import type { MetadataView } from "./state.ts";
+import { refusal } from "../../base/refusals/refusal.ts";
 
 export const setReplicaCount = change({
   name: "cluster.set_replica_count",
@@ -21,8 +21,11 @@ export const setReplicaCount = change({
   apply(state, { count }) {
     const { partitionReplicas, maxPartitionReplicas } = limits;
     if (count !== partitionReplicas && count !== maxPartitionReplicas) {
-      const reason = `the number must be ${partitionReplicas} or ${maxPartitionReplicas}`;
-      throw new TrilogError("invalid_argument", `Cannot keep ${count} replicas: ${reason}`);
+      throw refusal("invalid_replica_count", {
+        count,
+        usual: partitionReplicas,
+        max: maxPartitionReplicas,
+      });
     }
     if (state.chosenReplicas === count) return;
     if (count > partitionReplicas) refuseTooFewServers(state, count);
@@ -46,9 +49,5 @@ function refuseTooFewServers({ brokers, draining }: MetadataView, count: number)
     [...brokers.values()].filter(({ id, alive }) => alive && !draining.has(id)),
   );
   if (servers >= count) return;
-  throw new TrilogError(
-    "not_enough_brokers",
-    `Cannot keep ${count} replicas: that needs ${count} servers that are running and not drained, ` +
-      `but the cluster has ${servers}. Start or add the others first`,
-  );
+  throw refusal("too_few_servers_for_replicas", { count, servers });
 }

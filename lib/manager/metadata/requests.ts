@@ -8,12 +8,12 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { TrilogError } from "../../base/errors.ts";
 import { levelOf } from "../../base/levels.ts";
 import { KEPT_REQUESTS_LEVEL } from "../../base/stored_levels.ts";
 import { limits } from "../../base/limits.ts";
 import { RecentRequests } from "../../base/collections/recent_requests.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
+import { refusal } from "../../base/refusals/refusal.ts";
 
 export const storedRequest = t.record({
   requestId: t.text,
@@ -49,13 +49,13 @@ export class RequestResults extends RecentRequests<string, StoredRequest> {
     const earlier = this.get(requestId);
     if (earlier?.command === command) return earlier.answer;
     if (earlier !== undefined) {
-      const reason = `request ${requestId} was used for ${earlier.command}`;
-      throw new TrilogError("invalid_argument", `Cannot apply ${command}: ${reason}`);
+      throw refusal("request_id_reused", { command, requestId, earlier: earlier.command });
     }
     if (!this.hasCapacity(timeMs)) {
-      const reason = `${limits.rememberedRequests} were taken within ` +
-        `${limits.minRequestMemoryMs / 1_000} seconds and must be remembered`;
-      throw new TrilogError("overloaded", `Cannot apply request: ${reason}`);
+      throw refusal("too_many_requests", {
+        max: limits.rememberedRequests,
+        seconds: limits.minRequestMemoryMs / 1_000,
+      });
     }
     const response = run();
     const keptCount = levelOf(context) >= KEPT_REQUESTS_LEVEL ? limits.keptRequests : 0;

@@ -5,7 +5,6 @@
  * users. Each command is idempotent.
  */
 
-import { TrilogError } from "../../base/errors.ts";
 import {
   CLOSED_CLUSTERS_LEVEL,
   RESTORE_ORIGINS_LEVEL,
@@ -27,6 +26,7 @@ import { deleteTopic } from "./topics.ts";
 import { detachedUser, isClusterAdmin, USERS } from "./users.ts";
 import { LAST_RANGE } from "../../protocol/topics/epoch_offsets.ts";
 import { openClusterMethod } from "../../protocol/backups/closed_cluster.ts";
+import { refusal } from "../../base/refusals/refusal.ts";
 
 export const createClosedTopic = change({
   name: "restores.create_topic",
@@ -49,7 +49,7 @@ export const recordOrigin = change({
     const restored = state.restoredTopics.get(origin.topic);
     if (restored?.restoreId !== restoreId || restored.isOpen) return;
     if (origin.partitions.length > state.topics.get(origin.topic)!.partitions.length) {
-      throw refusal(`the origin of topic ${origin.topic} has too many partitions`);
+      throw refusal("origin_too_large", { topic: origin.topic });
     }
     state.topicOrigins.set(origin.topic, origin);
   },
@@ -63,7 +63,7 @@ export const stageUsers = change({
     const staged = users.map((user) => ({ key: `${restoreId} ${user.name}`, restoreId, user }));
     const added = staged.filter(({ key }) => !state.stagedUsers.has(key));
     if (state.stagedUsers.size + added.length > limits.users) {
-      throw refusal(`unfinished restores may hold ${limits.users} users; abandon the others first`);
+      throw refusal("too_many_staged_users", { max: limits.users });
     }
     for (const { key, user } of added) {
       state.stagedUsers.set(key, { key, restoreId, user: detachedUser(user) });
@@ -78,21 +78,21 @@ export const openRestore = change({
   audit: ({ restoreId, topics, users }) =>
     `finish restore of ${restoreId}, topics: ${topics}, users: ${users}`,
   apply(state, { restoreId, routine, offsetRange, ...expected }) {
-    if (offsetRange > LAST_RANGE) throw refusal("its offsets are too high");
+    if (offsetRange > LAST_RANGE) throw refusal("restored_offsets_too_high");
     const topics = topicsOfRestore(state, restoreId);
     if (topics.some(({ isOpen }) => isOpen)) return;
     const staged = sortedValues(state.stagedUsers).filter((one) => one.restoreId === restoreId);
     if (topics.length !== expected.topics || staged.length !== expected.users) {
-      throw refusal("a part of it was deleted meanwhile; run the same command again");
+      throw refusal("restore_incomplete");
     }
     // Users that already exist keep their passwords and permissions.
     const added = staged.map(({ user }) => user).filter(({ name }) => !state.users.has(name));
     if (state.users.size + added.length > limits.users) {
-      throw refusal(`the cluster would have more than ${limits.users} users`);
+      throw refusal("too_many_restored_users", { max: limits.users });
     }
     const hasAdmin = state.users.size > 0 ||
       added.some(({ grants }) => grants.some(isClusterAdmin));
-    if (added.length > 0 && !hasAdmin) throw refusal("none of its users administers the cluster");
+    if (added.length > 0 && !hasAdmin) throw refusal("restore_lacks_admin");
     for (const topic of topics) state.restoredTopics.set(topic.topic, { ...topic, isOpen: true });
     for (const { topic } of topics) state.topicChanges.record(topic, state.version);
     for (const user of added) state.users.set(user.name, user);
@@ -138,9 +138,7 @@ export const openCluster = change({
     if (!state.isClosed) return;
     // Running applications would take it for a foreign cluster, and restarted ones could block the restore.
     if (state.restoredTopics.size > 0) {
-      const reason = "a restore has not finished. Run it again, which opens the cluster, or " +
-        "delete it with `trilog cluster restore FILE --abandon`";
-      throw new TrilogError("invalid_argument", `Cannot open the cluster: ${reason}`);
+      throw refusal("restore_unfinished");
     }
     state.isClosed = false;
     state.touch(true);
@@ -166,10 +164,6 @@ function topicsOfRestore({ restoredTopics }: MetadataView, id: string): Restored
 
 function dropStagedUsers({ stagedUsers }: MetadataState, id: string): void {
   for (const [key, { restoreId }] of stagedUsers) if (restoreId === id) stagedUsers.delete(key);
-}
-
-function refusal(reason: string): TrilogError {
-  return new TrilogError("invalid_argument", `Cannot finish the restore: ${reason}`);
 }
 
 /** Returns whether a restore has begun or ended in this cluster. */

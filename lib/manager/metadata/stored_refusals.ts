@@ -5,21 +5,23 @@
 
 import { RecentMap } from "../../base/collections/lru.ts";
 import * as t from "../../base/encoding/codec.ts";
-import { errorFromWire, TrilogError } from "../../base/errors.ts";
+import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { ConclusiveRefusals } from "../../protocol/method.ts";
 import { isDerivedRequestId } from "../../protocol/request_outcomes.ts";
+import { errorOfReason, reasonOf, refusalReason } from "../../base/refusals/refusal.ts";
+import { LATE_COPIES_LEVEL } from "../../base/stored_levels.ts";
 
 export const storedRefusal = t.record({
   requestId: t.text,
   command: t.token,
   code: t.token,
-  message: t.text,
+  reason: refusalReason,
 });
 type StoredRefusal = t.Decoded<typeof storedRefusal>;
 
-/** A message may quote a name that was refused for its length. */
-const MAX_MESSAGE_CHARACTERS = 512;
+/** A refusal may quote a name that was refused for its length. */
+const MAX_CHARACTERS = 512;
 
 interface RefusedCommand {
   readonly name: string;
@@ -39,19 +41,21 @@ export class StoredRefusals {
     for (const table of this.tables.values()) {
       const stored = table.get(requestId);
       if (stored?.command === command) {
-        throw errorFromWire([stored.code, stored.message, false, null]);
+        throw errorOfReason(stored.code as ErrorCode, stored.reason, { retryable: false });
       }
     }
   }
 
   /** Calls `run`, and stores its refusal if the caller will act on that. */
-  watch<T>(requestId: string, command: RefusedCommand, run: () => T): T {
+  watch<T>(requestId: string, command: RefusedCommand, level: number, run: () => T): T {
+    if (level < LATE_COPIES_LEVEL) return run();
     try {
       return run();
     } catch (thrown) {
       if (thrown instanceof TrilogError && isStored(requestId, command, thrown)) {
-        const message = thrown.message.slice(0, MAX_MESSAGE_CHARACTERS).toWellFormed();
-        this.add({ requestId, command: command.name, code: thrown.code, message });
+        const given = reasonOf(thrown, level);
+        const reason = typeof given === "string" ? clipped(given) : given.map(clipped);
+        this.add({ requestId, command: command.name, code: thrown.code, reason });
       }
       throw thrown;
     }
@@ -66,6 +70,10 @@ export class StoredRefusals {
   stored(): StoredRefusal[] {
     return [...this.tables.values()].flatMap((table) => Array.from(table, ([, one]) => one));
   }
+}
+
+function clipped(text: string): string {
+  return text.slice(0, MAX_CHARACTERS).toWellFormed();
 }
 
 function isStored(

@@ -4,7 +4,6 @@
  */
 
 import type { Decoded } from "../../base/encoding/codec.ts";
-import { TrilogError } from "../../base/errors.ts";
 import { TOPIC_OPTIONS_LEVEL } from "../../base/stored_levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
@@ -18,6 +17,8 @@ import { change } from "./command.ts";
 import { type MetadataState, type MetadataView, sortedValues } from "./state.ts";
 import { alterTopic, createTopic } from "./topics.ts";
 import { setFirstOffsets } from "./first_offsets.ts";
+import { refusal } from "../../base/refusals/refusal.ts";
+import type { Action } from "../../base/refusals/actions.ts";
 
 export const createConfiguredTopic = change({
   name: "topics.create_configured",
@@ -39,7 +40,7 @@ export function addTopic(
 ): void {
   const { name } = fields;
   const retainedOptions = state.topicOptions.get(name) ?? [];
-  refuseTooMany(`create topic ${name}`, options);
+  refuseTooMany({ action: "create_topic", subject: name }, options);
   createTopic.apply(state, fields, context);
   setOptions(state, name, [...retainedOptions, ...options]);
 }
@@ -55,24 +56,22 @@ export const configureTopic = change({
     const isCurrent = ifChecksum === null || ifChecksum === optionsChecksum(current) ||
       ifChecksum === optionsChecksum(current, state.topics.get(name)?.settings);
     if (!isCurrent) {
-      const reason = "another request has changed its settings. Try again";
-      throw new TrilogError("value_differs", `Cannot alter topic ${name}: ${reason}`);
+      throw refusal("options_changed", { topic: name });
     }
     const changed = new Set(options.map((option) => option.name));
     const unchanged = current.filter((option) => !changed.has(option.name));
     const updated = options.flatMap(({ name, value }) => value === null ? [] : [{ name, value }]);
-    refuseTooMany(`alter topic ${name}`, [...unchanged, ...updated]);
+    refuseTooMany({ action: "alter_topic", subject: name }, [...unchanged, ...updated]);
     alterTopic.apply(state, { ...fields, partitions: null }, context);
     setOptions(state, name, [...unchanged, ...updated]);
   },
 });
 
-function refuseTooMany(action: string, options: readonly TopicOption[]): void {
+function refuseTooMany(action: Action, options: readonly TopicOption[]): void {
   const { topicOptions, optionCharacters } = limits;
   const isOneTooLong = options.some(({ value }) => value.length > optionCharacters);
   if (options.length <= topicOptions && !isOneTooLong) return;
-  const limit = `${topicOptions} settings of ${optionCharacters} characters`;
-  throw new TrilogError("invalid_argument", `Cannot ${action}: a topic has at most ${limit}`);
+  throw refusal("too_many_options", { ...action, max: topicOptions, characters: optionCharacters });
 }
 
 /** Replaces the options of a topic. If a name occurs more than once, its last value is used. */

@@ -3,11 +3,9 @@
  * are placed on brokers while the command is applied.
  */
 
-import { TrilogError } from "../../base/errors.ts";
 import { levelOf } from "../../base/levels.ts";
 import { WORKFLOWS_LEVEL } from "../../base/stored_levels.ts";
-import { argumentWord } from "../../base/text/shell_words.ts";
-import { isValidName, limits, NAME_RULE } from "../../base/limits.ts";
+import { isValidName, limits } from "../../base/limits.ts";
 import { alterTopicMethod, createTopicMethod, deleteTopicMethod } from "../../protocol/metadata.ts";
 import { votersOf } from "../../protocol/cluster/voters.ts";
 import { holdsIds } from "../../protocol/topics/topic_options.ts";
@@ -33,6 +31,8 @@ import {
   type Topic,
 } from "./state.ts";
 import { setFirstOffsets } from "./first_offsets.ts";
+import { refusal } from "../../base/refusals/refusal.ts";
+import { type Action, type ActionName } from "../../base/refusals/actions.ts";
 
 export const createTopic = change({
   name: "topics.create",
@@ -40,12 +40,12 @@ export const createTopic = change({
   fields: createTopicMethod.fields,
   conclusive: createTopicMethod.conclusive,
   apply(state, fields, { timeMs }) {
-    const action = `create topic ${fields.name}`;
+    const action: Action = { action: "create_topic", subject: fields.name };
     if (!isValidName(fields.name)) {
-      throw new TrilogError("invalid_topic", `Cannot create topic: ${NAME_RULE}`);
+      throw refusal("invalid_topic_name");
     }
     if (state.topics.has(fields.name)) {
-      throw new TrilogError("topic_exists", `Cannot ${action}: it exists`);
+      throw refusal("topic_exists", action);
     }
     refusePartitionCount(action, fields.partitions);
     refuseTooManyPartitions(action, state, fields.partitions, limits.partitions);
@@ -67,15 +67,12 @@ export const alterTopic = change({
   audit: ({ name }) => `alter topic ${name}`,
   fields: alterTopicMethod.fields,
   apply(state, fields, context) {
-    const topic = existingTopic(state, "alter", fields.name);
-    const action = `alter topic ${topic.name}`;
+    const topic = existingTopic(state, "alter_topic", fields.name);
+    const action: Action = { action: "alter_topic", subject: topic.name };
     const currentCount = topic.partitions.length;
     const newCount = fields.partitions ?? currentCount;
     if (newCount < currentCount) {
-      throw new TrilogError(
-        "invalid_argument",
-        `Cannot ${action}: it has ${currentCount} partitions, which cannot become fewer`,
-      );
+      throw refusal("fewer_partitions", { ...action, count: currentCount });
     }
     refusePartitionCount(action, newCount);
     refuseTooManyPartitions(action, state, newCount - currentCount, limits.partitions);
@@ -97,11 +94,7 @@ export const alterTopic = change({
 /** Each partition checks only its own ids, and the number of partitions decides which has an id. */
 function refuseMovingHeldIds(state: MetadataState, name: string): void {
   if (!holdsIds(state.topicOptions.get(name) ?? [])) return;
-  const command = `trilog topic alter ${argumentWord(name)} --hold-ids`;
-  const reason = "it holds the ids of a workflow's jobs, and each of those could then start a " +
-    `second job. When no repeated id is expected, run \`${command} off\`, add the partitions, ` +
-    `and run \`${command} on\``;
-  throw new TrilogError("invalid_argument", `Cannot add partitions to topic ${name}: ${reason}`);
+  throw refusal("topic_holds_ids", { topic: name });
 }
 
 /**
@@ -114,7 +107,7 @@ export const deleteTopic = change({
   fields: deleteTopicMethod.fields,
   conclusive: deleteTopicMethod.conclusive,
   apply(state, fields, { timeMs }) {
-    const topic = existingTopic(state, "delete", fields.name);
+    const topic = existingTopic(state, "delete_topic", fields.name);
     state.touch(true);
     state.noteDeletion(topic.name, timeMs);
     for (const { raftGroupId, epoch, placed } of topic.partitions) {
@@ -211,22 +204,15 @@ function placeOnTwoServers(
     }));
 }
 
-export function existingTopic(state: MetadataState, action: string, topicName: string): Topic {
+export function existingTopic(state: MetadataState, action: ActionName, topicName: string): Topic {
   const topic = state.topics.get(topicName);
   if (topic !== undefined) return topic;
-  const nameSuffix = isValidName(topicName) ? ` ${topicName}` : "";
-  throw new TrilogError(
-    "no_such_topic",
-    `Cannot ${action} topic${nameSuffix}: there is none of that name`,
-  );
+  throw refusal("topic_missing", { action, subject: isValidName(topicName) ? topicName : null });
 }
 
-function refusePartitionCount(action: string, partitions: number): void {
+function refusePartitionCount(action: Action, partitions: number): void {
   if (partitions >= 1 && partitions <= limits.topicPartitions) return;
-  throw new TrilogError(
-    "invalid_argument",
-    `Cannot ${action}: ${partitions} partitions are not from 1 to ${limits.topicPartitions}`,
-  );
+  throw refusal("invalid_partition_count", { ...action, partitions, max: limits.topicPartitions });
 }
 
 /**
@@ -234,24 +220,23 @@ function refusePartitionCount(action: string, partitions: number): void {
  * `max`.
  */
 export function refuseTooManyPartitions(
-  action: string,
+  action: Action,
   { partitionCount }: Pick<MetadataView, "partitionCount">,
   added: number,
   max: number,
 ): void {
   if (added <= 0 || partitionCount + added <= max) return;
-  const state = `the cluster has ${partitionCount} partitions and may have ${max}`;
-  throw new TrilogError("too_many_partitions", `Cannot ${action}: ${state}`);
+  throw refusal("too_many_partitions", { ...action, count: partitionCount, max });
 }
 
-export function refuseTooFewBrokers(action: string, state: MetadataState): void {
+export function refuseTooFewBrokers(action: Action, state: MetadataState): void {
   const brokers = [...state.brokers.values()].filter(({ id }) => !state.draining.has(id));
   const usableServers = countServers(brokers);
   const liveServers = countServers(brokers.filter(({ alive }) => alive));
   if (usableServers === 0 && state.minReplicas < limits.partitionReplicas) {
     // The error is retryable, because a server that has just started registers its broker a moment
     // later.
-    throw new TrilogError("unavailable", `Cannot ${action}: no broker is registered yet`);
+    throw refusal("no_broker_yet", action);
   }
   const needed = replicationFactorOf(state);
   // A majority of the voters must be alive. The refusal below states the numbers of usable and of
@@ -259,11 +244,14 @@ export function refuseTooFewBrokers(action: string, state: MetadataState): void 
   const neededAlive = needed < limits.partitionReplicas ? 1 : Math.floor(needed / 2) + 1;
   if (usableServers >= needed && liveServers >= neededAlive) return;
   const drained = [...state.draining].sort().join(", ");
-  const label = usableServers < brokers.length ? "servers with brokers" : "registered brokers";
-  throw new TrilogError(
-    "not_enough_brokers",
-    `Cannot ${action}: ${label}: ${usableServers}, alive: ${liveServers}; ` +
-      `${needed} and ${neededAlive} are needed` +
-      (drained === "" ? "" : ` (not counted, since they are drained: ${drained})`),
-  );
+  const unit = usableServers < brokers.length ? "servers" : "brokers";
+  const counts = {
+    servers: usableServers,
+    running: liveServers,
+    needed,
+    neededRunning: neededAlive,
+  };
+  throw drained === ""
+    ? refusal(`too_few_${unit}`, { ...action, ...counts })
+    : refusal(`too_few_undrained_${unit}`, { ...action, ...counts, drained });
 }

@@ -8,8 +8,7 @@ import { concatBytes, utf8 } from "../../base/encoding/bytes.ts";
 import * as t from "../../base/encoding/codec.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
 import { fairEvictionIndex } from "../../base/collections/fair_share.ts";
-import { TrilogError } from "../../base/errors.ts";
-import { isValidName, limits, NAME_RULE } from "../../base/limits.ts";
+import { isValidName, limits } from "../../base/limits.ts";
 import {
   addUserMethod,
   type AuditEntry,
@@ -24,6 +23,8 @@ import {
 import { change } from "./command.ts";
 import { type MetadataState, type MetadataView, sortedValues } from "./state.ts";
 import { FIRST_LEVEL, STORE_LEVEL } from "../../base/stored_levels.ts";
+import { refusal } from "../../base/refusals/refusal.ts";
+import { type Action, type ActionName } from "../../base/refusals/actions.ts";
 
 /** The name of the counter that increases with every change to users. */
 export const USERS = "users";
@@ -38,18 +39,15 @@ export const addUser = change({
   fields: addUserMethod.fields,
   audit: ({ user }) => `add user ${user}`,
   apply(state, { user: name, verifiers, grants }, { timeMs, level }) {
-    const action = `add user ${isValidName(name) ? name : ""}`.trimEnd();
-    const refuse = (state: string) =>
-      new TrilogError("invalid_argument", `Cannot ${action}: ${state}`);
-    if (!isValidName(name)) throw refuse(NAME_RULE);
-    if (state.users.has(name)) throw new TrilogError("user_exists", `Cannot ${action}: it exists`);
+    if (!isValidName(name)) throw refusal("invalid_user_name");
+    const action: Action = { action: "add_user", subject: name };
+    if (state.users.has(name)) throw refusal("user_exists", action);
     if (state.users.size === 0 && !grants.some(isClusterAdmin)) {
-      throw refuse(
-        "the first user must administer the cluster (--admin), since clients that do not log in " +
-          "are refused from then on",
-      );
+      throw refusal("first_user_not_admin", action);
     }
-    if (state.users.size >= limits.users) throw refuse(`there are ${limits.users} users`);
+    if (state.users.size >= limits.users) {
+      throw refusal("too_many_users", { ...action, max: limits.users });
+    }
     for (const grant of grants) refuseBadPattern(action, grant, level);
     storeUser(state, { name, verifiers, grants: sorted(grants), createdAtMs: timeMs });
   },
@@ -60,7 +58,7 @@ export const setPassword = change({
   fields: setPasswordMethod.fields,
   audit: ({ user }) => `change password of user ${user}`,
   apply(state, { user, verifiers }) {
-    storeUser(state, { ...existingUser(state, "change password of", user), verifiers });
+    storeUser(state, { ...existingUser(state, "change_password", user), verifiers });
   },
 });
 
@@ -69,8 +67,8 @@ export const removeUser = change({
   fields: removeUserMethod.fields,
   audit: ({ user }) => `remove user ${user}`,
   apply(state, { user }) {
-    const { name } = existingUser(state, "remove", user);
-    if (state.users.size > 1) requireOtherAdmin(state, `remove user ${name}`, name);
+    const { name } = existingUser(state, "remove_user", user);
+    if (state.users.size > 1) requireOtherAdmin(state, { action: "remove_user", subject: name });
     state.users.delete(name);
     state.nextNumber(USERS);
   },
@@ -82,21 +80,20 @@ export const setGrant = change({
   audit: ({ user, grant: { right, topics }, granted }) =>
     granted ? `grant ${user} ${right} ${topics}` : `revoke ${user} ${right} ${topics}`,
   apply(state, { user: name, grant, granted }, { level }) {
-    const user = existingUser(state, granted ? "grant rights to" : "revoke rights of", name);
-    const action = granted ? `grant rights to user ${name}` : `revoke rights of user ${name}`;
+    const action: Action = { action: granted ? "grant" : "revoke", subject: name };
+    const user = existingUser(state, action.action, name);
     refuseBadPattern(action, grant, level);
     const others = user.grants.filter((existing) => keyOf(existing) !== keyOf(grant));
     if (granted) {
       if (others.length >= limits.userGrants) {
-        throw new TrilogError("invalid_argument", `Cannot ${action}: it has ${others.length}`);
+        throw refusal("too_many_grants", { ...action, count: others.length });
       }
       return storeUser(state, { ...user, grants: sorted([...others, grant]) });
     }
     if (others.length === user.grants.length) {
-      const text = `it has no right ${grant.right} for ${grant.topics}`;
-      throw new TrilogError("invalid_argument", `Cannot ${action}: ${text}`);
+      throw refusal("grant_missing", { ...action, right: grant.right, topics: grant.topics });
     }
-    if (isClusterAdmin(grant)) requireOtherAdmin(state, action, name);
+    if (isClusterAdmin(grant)) requireOtherAdmin(state, action);
     storeUser(state, { ...user, grants: others });
   },
 });
@@ -149,8 +146,7 @@ export function accountChecksum({ verifiers, grants }: UserRecord): number {
 export function requireUnchangedAccount(state: MetadataView, name: string, checksum: number): void {
   const user = state.users.get(name);
   if (user !== undefined && accountChecksum(user) === checksum) return;
-  const reason = `the account of user ${name} has changed meanwhile; try again`;
-  throw new TrilogError("unavailable", `Cannot apply request: ${reason}`);
+  throw refusal("account_changed", { user: name });
 }
 
 function storeUser(state: MetadataState, user: UserRecord): void {
@@ -178,42 +174,33 @@ export function detachedUser(user: UserRecord): UserRecord {
   };
 }
 
-export function existingUser(state: MetadataView, action: string, name: string): UserRecord {
+export function existingUser(state: MetadataView, action: ActionName, name: string): UserRecord {
   const user = state.users.get(name);
   if (user !== undefined) return user;
-  const nameSuffix = isValidName(name) ? ` ${name}` : "";
-  throw new TrilogError(
-    "no_such_user",
-    `Cannot ${action} user${nameSuffix}: there is no such user`,
-  );
+  throw refusal("user_missing", { action, subject: isValidName(name) ? name : null });
 }
 
 /**
  * Throws `last_admin` unless another user administers the cluster. Without an administrator, only
  * holders of the cluster token could add one.
  */
-function requireOtherAdmin(state: MetadataView, action: string, name: string): void {
-  const others = [...state.users.values()].filter((user) => user.name !== name);
+function requireOtherAdmin(state: MetadataView, action: Action): void {
+  const others = [...state.users.values()].filter((user) => user.name !== action.subject);
   if (others.some(({ grants }) => grants.some(isClusterAdmin))) return;
-  const text = `${name} is the only user that administers the cluster`;
-  throw new TrilogError("last_admin", `Cannot ${action}: ${text}`);
+  throw refusal("last_admin", action);
 }
 
-function refuseBadPattern(action: string, grant: Grant, level: number = FIRST_LEVEL): void {
+function refuseBadPattern(action: Action, grant: Grant, level: number = FIRST_LEVEL): void {
   const { right, topics } = grant;
   if (level >= STORE_LEVEL && isKeyGrant(grant)) {
     if (right === "inspect") {
-      const reason = "inspect applies only to topics. Grant consume to let a user read keys";
-      throw new TrilogError("invalid_argument", `Cannot ${action}: ${reason}`);
+      throw refusal("inspection_of_keys", action);
     }
     if (/^kv:(?=.)[!-)+-~]{0,245}\*?$/.test(topics)) return;
-    const rule = "keys are named by up to 245 printable ASCII characters without spaces, " +
-      "optionally followed by *, such as kv:app/*";
-    throw new TrilogError("invalid_argument", `Cannot ${action}: ${rule}`);
+    throw refusal("invalid_key_pattern", action);
   }
   if (topics === "*" || isValidName(topics.endsWith("*") ? topics.slice(0, -1) : topics)) return;
-  const state = "topics are named by one name, or by a beginning and *, such as logs-*";
-  throw new TrilogError("invalid_argument", `Cannot ${action}: ${state}`);
+  throw refusal("invalid_topic_pattern", action);
 }
 
 function keyOf({ right, topics }: Grant): string {

@@ -12,6 +12,7 @@ import { COORDINATOR_LEVEL, OFFSET_ORDER_LEVEL } from "../../base/stored_levels.
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { CommandOf, GroupResult } from "../commands.ts";
+import { refusal } from "../../base/refusals/refusal.ts";
 
 const storedFence = t.record({
   group: t.text,
@@ -88,11 +89,7 @@ export class GroupOffsetTable {
     if (fence !== undefined && fence.generation < born && generation >= born) fence = undefined;
     if (fence === undefined) {
       if (this.groups.size >= limits.partitionGroups && !this.groups.has(group)) {
-        throw new TrilogError(
-          "too_many_groups",
-          `Cannot claim partition for group ${group}: ${this.groups.size} groups have an offset ` +
-            "in it",
-        );
+        throw refusal("too_many_readers", { group, count: this.groups.size });
       }
     } else if (
       generation < fence.generation ||
@@ -133,10 +130,7 @@ export class GroupOffsetTable {
       throw fenced(group, generation, member, fence);
     }
     if (offset > endOffset) {
-      throw new TrilogError(
-        "offset_out_of_range",
-        `Cannot commit offset ${offset}: the partition ends at ${endOffset}`,
-      );
+      throw refusal("commit_beyond_end", { offset, end: endOffset });
     }
     if (fence.isCommittedInGeneration && fence.offset !== null && offset < fence.offset) {
       return { offset: fence.offset };
@@ -226,11 +220,13 @@ function fenced(
   member: string,
   fence: Fence | undefined,
 ): TrilogError {
-  const reason = fence === undefined
-    ? "no member claimed it"
-    : `it was claimed by ${fence.member} in generation ${fence.generation}`;
-  return new TrilogError(
-    "fenced",
-    `Cannot use partition for group ${group} as ${member} in generation ${generation}: ${reason}`,
-  );
+  return fence === undefined
+    ? refusal("partition_unclaimed", { group, member, generation })
+    : refusal("partition_claimed", {
+      group,
+      member,
+      generation,
+      owner: fence.member,
+      ownerGeneration: fence.generation,
+    });
 }

@@ -10,6 +10,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import type { CommandOf, DequeueResult } from "../commands.ts";
+import { refusal } from "../../base/refusals/refusal.ts";
 
 /** The range of offsets in a partition. */
 export interface OffsetBounds {
@@ -121,18 +122,11 @@ export class ConsumerTable {
 
   private checkCapacity(consumer: number): void {
     if (this.consumers.size < limits.partitionConsumers) return;
-    throw new TrilogError(
-      "overloaded",
-      `Cannot consume as consumer ${consumer}: too many consumers are registered`,
-    );
+    throw refusal("too_many_consumers", { consumer });
   }
 }
 
 /** In the message, "turn" is the sequence number, and "taken" counts the answered requests. */
 function staleSequenceError(consumer: number, sequence: number, current: number): TrilogError {
-  return new TrilogError(
-    "stale_sequence",
-    `Cannot consume as consumer ${consumer}: the request is for turn ${sequence} and ${current} were ` +
-      "taken",
-  );
+  return refusal("stale_turn", { consumer, turn: sequence, taken: current });
 }

@@ -15,6 +15,7 @@ import { type ReplicaMemory, UNLIMITED_MEMORY } from "./replica_memory.ts";
 import type { TableBytes } from "../../base/load/memory_budget.ts";
 import type { Writer } from "../../protocol/cluster/disk_writers.ts";
 import { sentence, type Text } from "../../base/text/sentence.ts";
+import { partitionNoun } from "../../protocol/nouns.ts";
 
 /** A topic partition, together with the id and the epoch of its Raft group. */
 export interface PartitionIdentity extends PartitionRef {
@@ -67,14 +68,17 @@ export abstract class ServedReplica implements PartitionIdentity {
   requireLeader(action: string): void {
     if (this.closed) {
       const reason = "its replica on this broker is closed";
-      throw new TrilogError("unknown_group", `Cannot ${action} ${this.label}: ${reason}`);
+      throw new TrilogError(
+        "unknown_group",
+        sentence`Cannot ${action} ${partitionNoun(this.label)}: ${reason}`,
+      );
     }
     if (this.replica.isLeader) return;
     if (this.replica.isWaitingForSlot) this.replica.prioritizeCampaign();
     const leader = this.replica.leaderAddress();
     const missing = leader === undefined ? this.replica.missingQuorum() : null;
     const reason = this.notLeaderReason(leader, missing);
-    const message = sentence`Cannot ${action} ${this.label}: ${reason}`;
+    const message = sentence`Cannot ${action} ${partitionNoun(this.label)}: ${reason}`;
     const subcode = missing === null ? undefined : "missing_quorum";
     throw new TrilogError("not_leader", message, { leader, subcode });
   }

@@ -6,6 +6,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
+import { phrase, sentence } from "../../base/text/sentence.ts";
 
 const TWO_28 = 2 ** 28;
 const TWO_31 = 2 ** 31;
@@ -139,7 +140,10 @@ export class CorruptBatchError extends TrilogError {
 export class DelayedBatchStored extends TrilogError {
   constructor(label: string) {
     const reason = "the transaction may contain a delayed batch of an aborted one; abort it";
-    super("out_of_order_sequence", `Cannot produce to ${label}: ${reason}`);
+    super(
+      "out_of_order_sequence",
+      sentence`Cannot produce to ${phrase("partition", label)}: ${reason}`,
+    );
   }
 }
 
@@ -150,7 +154,9 @@ export class NotInTransaction extends TrilogError {
       `the producer has no open transaction in epoch ${producerEpoch} for this partition`;
     super(
       "producer_fenced",
-      `Cannot append batch of producer ${producerId} to ${label}: ${reason}`,
+      sentence`Cannot append batch of producer ${producerId} to ${
+        phrase("partition", label)
+      }: ${reason}`,
     );
   }
 }

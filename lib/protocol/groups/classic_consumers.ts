@@ -25,18 +25,15 @@ export function isReplaceable(protocolType: string, { name, metadata }: OfferedP
 }
 
 /**
- * Returns why a classic group cannot become a group whose partitions the coordinator assigns, or
- * null if it can. `metadata` is each member's subscription for `protocol`.
+ * Returns whether a classic group can become a group whose partitions the coordinator assigns.
+ * `metadata` is each member's subscription for `protocol`.
  */
-export function whyNotConvertible(
+export function isConvertible(
   { protocolType, protocol: name }: { readonly protocolType: string; readonly protocol: string },
   members: readonly { readonly metadata: Uint8Array; readonly assignment: Uint8Array }[],
-): string | null {
-  const isConvertible = members.every(({ metadata, assignment }) =>
+): boolean {
+  return members.every(({ metadata, assignment }) =>
     isReplaceable(protocolType, { name, metadata }) &&
     (STANDARD_ASSIGNORS.includes(name) || !hasAssignedUserData(protocolType, assignment))
   );
-  if (isConvertible) return null;
-  return "its members use Kafka's classic protocol with an assignor that the coordinator cannot " +
-    "replace; stop them first, or use another group";
 }

@@ -92,7 +92,11 @@ Deno.test("a quarantined replica may be the survivor from feature level 4 on", (
   cluster.declareDead("r-b2", "r-b3");
   cluster.machine.state.setPartition({ ...cluster.partition("t"), quarantined: ["r-b1"] });
   cluster.level = 3;
-  assertThrows(() => cluster.run(recover, recoveryRequest([])), TrilogError, "no intact replica");
+  assertThrows(
+    () => cluster.run(recover, recoveryRequest([])),
+    TrilogError,
+    "not a living broker with a sound replica",
+  );
   cluster.level = 4;
   cluster.run(recover, recoveryRequest([]));
   assertEquals(cluster.partition("t").epoch, 2);

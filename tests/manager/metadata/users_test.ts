@@ -17,6 +17,7 @@ import {
 import type { AuditEntry, Grant } from "../../../lib/protocol/users.ts";
 import { clusterOf, verifiersOf } from "./fixture.ts";
 import { throwsWith } from "../../support/refusals.ts";
+import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 
 const administers: Grant = { right: "admin", topics: "*" };
 
@@ -96,7 +97,12 @@ Deno.test("an administrative operation and its audit entry are one command", () 
     const actor = { who: "alice", from: "10.0.0.7:5555" };
     const command = encodeCommand(createTopic, fields, requestId, actor);
     index += 1;
-    const response = machine.apply(command, { index, term: 1, timeMs: 1_000 * index });
+    const response = machine.apply(command, {
+      index,
+      term: 1,
+      timeMs: 1_000 * index,
+      level: HIGHEST_LEVEL,
+    });
     return decodeCommandResult(createTopic, response);
   };
   assertThrows(

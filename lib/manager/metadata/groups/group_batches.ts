@@ -18,8 +18,10 @@ import {
   release,
   releaseFields,
 } from "./groups.ts";
+import { reasonOf, refusalReason } from "../../../base/refusals/refusal.ts";
+import { levelOf } from "../../../base/levels.ts";
 
-const refusal = t.record({ code: t.text, message: t.text, retryable: t.flag });
+const refusal = t.record({ code: t.text, reason: refusalReason, retryable: t.flag });
 /** The reason why one join of a batch was refused. */
 export type Refusal = t.Decoded<typeof refusal>;
 
@@ -50,12 +52,13 @@ export const joinMembers = command({
   name: "groups.join_members",
   fields: t.record({ joins: t.list(joining) }),
   answer: refusals,
-  apply(state: GroupsState, { joins }, { timeMs }) {
+  apply(state: GroupsState, { joins }, context) {
+    const { timeMs } = context;
     const refusals: (Refusal | null)[] = joins.map(() => null);
     const refuse = (index: number, thrown: unknown) => {
       if (!(thrown instanceof TrilogError)) throw thrown;
-      const { code, message, retryable } = thrown;
-      refusals[index] = { code, message, retryable };
+      const { code, retryable } = thrown;
+      refusals[index] = { code, reason: reasonOf(thrown, levelOf(context)), retryable };
     };
     const partitionCounter = new PartitionCounter(state.groups);
     const numbered = joins.map((joining, index) => ({ ...joining, at: index }));

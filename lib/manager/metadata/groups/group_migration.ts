@@ -7,11 +7,10 @@
  */
 
 import * as t from "../../../base/encoding/codec.ts";
-import { TrilogError } from "../../../base/errors.ts";
 import { GROUP_MIGRATION_LEVEL } from "../../../base/stored_levels.ts";
 import { limits } from "../../../base/limits.ts";
 import { command } from "../command.ts";
-import { whyNotConvertible } from "../../../protocol/groups/classic_consumers.ts";
+import { isConvertible } from "../../../protocol/groups/classic_consumers.ts";
 import { storedGroupName } from "../../../protocol/groups/group_names.ts";
 import { strategy } from "../../../protocol/groups/groups.ts";
 import {
@@ -40,6 +39,7 @@ import {
   release,
 } from "./groups.ts";
 import { detachedCopy } from "./kafka_groups.ts";
+import { refusal } from "../../../base/refusals/refusal.ts";
 
 const done = t.record({ done: t.flag });
 
@@ -85,18 +85,14 @@ function requireConvertible(kafka: KafkaGroup): void {
   const described = members.map(({ joined, assignment }) => {
     return { metadata: metadataOf(joined, protocol), assignment };
   });
-  const reason = whyNotConvertible(kafka, described) ??
-    (members.every(({ joined }) => hasStorableIds(joined))
-      ? null
-      : "the id or the instance id of a member is too long; stop that member first");
-  if (reason !== null) {
-    throw new TrilogError("invalid_argument", `Cannot join group ${name}: ${reason}`);
+  if (!isConvertible(kafka, described)) throw refusal("assignor_not_replaceable", { group: name });
+  if (!members.every(({ joined }) => hasStorableIds(joined))) {
+    throw refusal("member_id_too_long", { group: name });
   }
   if (state === "stable" || members.some(({ assignment }) => assignment.length > 0)) return;
   // Without an assignment, only the members' own claims tell who owns a partition, and the claim of
   // an absent static member may be out of date.
-  const waiting = "its members are assigning the partitions; try again";
-  throw new TrilogError("unavailable", `Cannot join group ${name}: ${waiting}`);
+  throw refusal("group_is_assigning", { group: name });
 }
 
 function requireCapacity(state: GroupsState, name: string, partitions: number): void {
@@ -104,8 +100,7 @@ function requireCapacity(state: GroupsState, name: string, partitions: number): 
   const isWithinLimits = partitions <= maxGroupPartitions(state) &&
     total <= shareOf(state, limits.groupsPartitions);
   if (isWithinLimits) return;
-  const reason = `the coordinator has no room to assign its ${partitions} partitions`;
-  throw new TrilogError("too_many_groups", `Cannot join group ${name}: ${reason}`);
+  throw refusal("no_room_to_assign", { group: name, partitions });
 }
 
 /** Returns whether a member's ids fit into the record of an ordinary member. */

@@ -35,8 +35,8 @@ export const deleteGroup = command({
   conclusive: deleteGroupMethod.conclusive,
   answer: deleteGroupMethod.answer,
   apply(state: GroupsState, { group: groupName }) {
-    const { generation } = requireGroup(state, "delete", groupName);
-    requireEmpty(state, "delete", groupName);
+    const { generation } = requireGroup(state, "delete_group", groupName);
+    requireEmpty(state, "delete_group", groupName);
     state.removeGroup(groupName);
     return { generation };
   },

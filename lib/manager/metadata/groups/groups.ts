@@ -8,7 +8,6 @@
  */
 
 import * as t from "../../../base/encoding/codec.ts";
-import { TrilogError } from "../../../base/errors.ts";
 import { GROUP_TOPICS_LEVEL, STATIC_MEMBERS_LEVEL } from "../../../base/stored_levels.ts";
 import { limits } from "../../../base/limits.ts";
 import { assign } from "./assign.ts";
@@ -23,6 +22,8 @@ import { memberFields } from "../../../protocol/method.ts";
 import { command } from "../command.ts";
 import { type ConsumerGroup, type GroupMember, type GroupPartition } from "./group_records.ts";
 import { type GroupsState, type GroupsView, maxGroupPartitions, shareOf } from "./group_state.ts";
+import { refusal } from "../../../base/refusals/refusal.ts";
+import type { ActionName } from "../../../base/refusals/actions.ts";
 
 export const joinFields = t.record({
   ...memberFields,
@@ -110,9 +111,11 @@ export class JoinBatch {
       ? undefined
       : current.find((member) => member.instance === instance && member.id !== id);
     if (exclusive && replaced?.isSuspended === false && !replaced.classic) {
-      const reason =
-        `member ${replaced.id} still uses instance ${instance}; stop that process first`;
-      throw new TrilogError("fenced", `Cannot join group ${fields.group}: ${reason}`);
+      throw refusal("instance_in_use", {
+        group: fields.group,
+        member: replaced.id,
+        instance: String(instance),
+      });
     }
     const before = current.find((member) => member.id === id);
     const leaving = [before, replaced].filter((member) => member !== undefined);
@@ -205,15 +208,17 @@ export class JoinBatch {
     partitions: number,
   ): void {
     const { state, group } = this;
-    const refuse = (reason: string) =>
-      new TrilogError("invalid_argument", `Cannot join group ${group.name}: ${reason}`);
-    if (state.kafkaGroups.get(group.name)?.members.length) throw refuse("Kafka clients use it");
-    if (group.strategy !== fields.strategy && others.some(({ classic }) => !classic)) {
-      throw refuse(`its members divide partitions by ${group.strategy}`);
+    if (state.kafkaGroups.get(group.name)?.members.length) {
+      throw refusal("group_is_classic", { group: group.name });
     }
-    if (others.length >= limits.groupMembers) throw refuse(`it has ${others.length} members`);
+    if (group.strategy !== fields.strategy && others.some(({ classic }) => !classic)) {
+      throw refusal("other_strategy", { group: group.name, strategy: group.strategy });
+    }
+    if (others.length >= limits.groupMembers) {
+      throw refusal("too_many_members", { group: group.name, count: others.length });
+    }
     const max = maxGroupPartitions(state);
-    if (partitions > max) throw refuse(`it would have ${partitions} partitions, more than ${max}`);
+    if (partitions > max) throw refusal("group_too_large", { group: group.name, partitions, max });
     if (partitions > group.partitions.length) this.refuseTooManyGrants(partitions);
   }
 
@@ -226,11 +231,7 @@ export class JoinBatch {
     const sum = this.partitionCounter.countExcept(name) + partitions;
     const max = shareOf(this.state, limits.groupsPartitions);
     if (sum <= max) return;
-    throw new TrilogError(
-      "too_many_groups",
-      `Cannot join group ${name}: all groups together would consume ${sum} partitions, more ` +
-        `than ${max}`,
-    );
+    throw refusal("groups_too_large", { group: name, sum, max });
   }
 }
 
@@ -249,7 +250,7 @@ export const suspendMember = command({
   fields: groupMember,
   answer: t.record<Record<never, never>>({}),
   apply(state: GroupsState, { group: name, member }, { timeMs }) {
-    const group = requireGroup(state, "leave", name);
+    const group = requireGroup(state, "leave_group", name);
     const members = group.members.map((one) =>
       one.id === member ? { ...one, isSuspended: true } : one
     );
@@ -337,7 +338,7 @@ export const reserveGeneration = command({
   answer: reserveGenerationMethod.answer,
   apply(state: GroupsState, { group: groupName, topic }, { timeMs }) {
     const group = state.groups.get(groupName) ?? newGroup(state, groupName, timeMs);
-    requireEmpty(state, "reset", groupName);
+    requireEmpty(state, "reset_group", groupName);
     const topics = [...new Set([...group.topics, topic])].sort();
     const { generation } = rebalance(state, { ...group, topics }, timeMs);
     return { generation, born: state.groups.get(groupName)!.born };
@@ -459,29 +460,25 @@ export function newGroup(state: GroupsState, groupName: string, timeMs: number):
 function refuseTooMany(state: GroupsState, groupName: string): void {
   const max = shareOf(state, limits.groups);
   if (state.groups.has(groupName) || state.groups.size < max) return;
-  const owner = state.groupsShare === 1 ? "the cluster" : "its home";
-  throw new TrilogError(
-    "too_many_groups",
-    `Cannot create group ${groupName}: ${owner} has ${max} groups; delete one first`,
-  );
+  const subcode = state.groupsShare === 1 ? "cluster_has_too_many_groups" : "too_many_groups";
+  throw refusal(subcode, { group: groupName, max });
 }
 
-export function requireGroup(state: GroupsView, action: string, groupName: string): ConsumerGroup {
+export function requireGroup(
+  state: GroupsView,
+  action: ActionName,
+  groupName: string,
+): ConsumerGroup {
   const group = state.groups.get(groupName);
   if (group !== undefined) return group;
-  const message = `Cannot ${action} group ${groupName}: there is no such group`;
-  throw new TrilogError("no_such_group", message);
+  throw refusal("group_missing", { action, subject: groupName });
 }
 
 /** Throws `group_not_empty` if a group has members, whichever protocol they use. */
-export function requireEmpty(state: GroupsState, action: string, groupName: string): void {
+export function requireEmpty(state: GroupsState, action: ActionName, groupName: string): void {
   const count = state.memberCount(groupName);
   if (count === 0) return;
-  const members = `${count} active ${count === 1 ? "member" : "members"}`;
-  throw new TrilogError(
-    "group_not_empty",
-    `Cannot ${action} group ${groupName}: it has ${members}`,
-  );
+  throw refusal("group_has_members", { action, subject: groupName, count });
 }
 
 /**
@@ -492,33 +489,31 @@ export function refuseTopicCount(
   { groupsShare, allowsLargeGroups }: Pick<GroupsView, "groupsShare" | "allowsLargeGroups">,
   { group, topics }: Pick<JoinFields, "group" | "topics">,
 ): void {
-  const refuse = (reason: string) =>
-    new TrilogError("invalid_argument", `Cannot join group ${group}: ${reason}`);
   const [min, max] = groupsShare === 1
     ? [1, limits.memberTopics]
     : [0, allowsLargeGroups ? limits.largeGroupPartitions : limits.topicsPerCoordinator];
   if (topics.length < min || topics.length > max) {
-    throw refuse(`a member subscribes to ${min} to ${max} topics`);
+    throw refusal("invalid_topic_count", { group, min, max });
   }
   if (topics.reduce((sum, topic) => sum + topic.length, 0) > limits.subscriptionBytes) {
-    throw refuse(`the names of a member's topics exceed ${limits.subscriptionBytes} bytes`);
+    throw refusal("subscription_too_large", { group, maxBytes: limits.subscriptionBytes });
   }
 }
 
 /** Throws if a join is invalid in any group. */
 export function validateJoin(state: GroupsView, fields: JoinFields, returning: boolean): void {
-  const action = `join group ${fields.group}`;
+  const { group } = fields;
   const { shortestSessionMs, longestSessionMs } = limits;
-  const refuse = (reason: string) =>
-    new TrilogError("invalid_argument", `Cannot ${action}: ${reason}`);
   if (fields.sessionTimeoutMs < shortestSessionMs || fields.sessionTimeoutMs > longestSessionMs) {
-    throw refuse(
-      `a session timeout is from ${shortestSessionMs} to ${longestSessionMs} milliseconds`,
-    );
+    throw refusal("invalid_session_timeout", {
+      group,
+      minMs: shortestSessionMs,
+      maxMs: longestSessionMs,
+    });
   }
   refuseTopicCount(state, fields);
   const missing = fields.topics.find((topic) => !state.topics.has(topic));
   if (missing !== undefined && !returning) {
-    throw new TrilogError("no_such_topic", `Cannot ${action}: there is no topic ${missing}`);
+    throw refusal("subscribed_topic_missing", { group, topic: missing });
   }
 }

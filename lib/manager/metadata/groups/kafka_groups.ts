@@ -41,13 +41,13 @@
  */
 
 import * as t from "../../../base/encoding/codec.ts";
-import { TrilogError } from "../../../base/errors.ts";
 import { EMPTY_BYTES } from "../../../base/encoding/bytes.ts";
 import { leaderDecision } from "../command.ts";
 import { type JoinedKafkaMember, joinedKafkaMember } from "./group_records.ts";
 import type { GroupsState } from "./group_state.ts";
 import { newGroup, rebalance } from "./groups.ts";
 import { assignedPartitions } from "../../../protocol/groups/kafka_assignment.ts";
+import { refusal } from "../../../base/refusals/refusal.ts";
 
 const done = t.record({ done: t.flag });
 const notDone = { done: false };
@@ -70,8 +70,7 @@ export const formKafkaGroup = leaderDecision({
   apply(state: GroupsState, { group: name, members, ...chosen }, { timeMs }) {
     const group = state.groups.get(name) ?? newGroup(state, name, timeMs);
     if (group.members.length > 0) {
-      const reason = "trilog's own clients consume in it";
-      throw new TrilogError("group_not_empty", `Cannot form Kafka group ${name}: ${reason}`);
+      throw refusal("group_is_native", { group: name });
     }
     rebalance(state, group, timeMs);
     state.kafkaGroups.set(name, {

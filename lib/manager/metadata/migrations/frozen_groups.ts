@@ -6,13 +6,13 @@
  */
 
 import * as t from "../../../base/encoding/codec.ts";
-import { TrilogError } from "../../../base/errors.ts";
 import { COORDINATOR_LEVEL } from "../../../base/stored_levels.ts";
 import { type AnyCommand, command } from "../command.ts";
 import type { MetadataView } from "../state.ts";
 import { groupCommands } from "../groups/group_commands.ts";
 import { GENERATIONS } from "../groups/groups.ts";
 import { type ConsumerGroup, encodeStoredGroup, type KafkaGroup } from "../groups/group_records.ts";
+import { refusal } from "../../../base/refusals/refusal.ts";
 
 /** Deletes groups from the managers' state after their coordinator partition has imported them. */
 export const forgetGroups = command({
@@ -38,7 +38,7 @@ const frozenCommands: ReadonlySet<AnyCommand> = new Set(groupCommands);
  */
 export function refuseFrozenGroupCommand(command: AnyCommand, level: number): void {
   if (level < COORDINATOR_LEVEL || !frozenCommands.has(command)) return;
-  throw new TrilogError("unavailable", "Cannot change group: its home coordinates it from now on");
+  throw refusal("group_moved");
 }
 
 /** Returns the generation counter, which increases whenever a group at the managers changes. */

@@ -68,7 +68,7 @@ export const releasePartitions = command({
   fields: releaseFields,
   answer: groupGeneration,
   apply(state: GroupsState, fields, { timeMs }) {
-    requireGroup(state, "release partitions of", fields.group);
+    requireGroup(state, "release_partitions", fields.group);
     release(state, [fields], timeMs);
     return { generation: state.groups.get(fields.group)!.generation };
   },
@@ -81,7 +81,7 @@ function removeMember(
   { group: groupName, member }: GroupMemberName,
   timeMs: number,
 ): GroupGeneration {
-  const group = requireGroup(state, "leave", groupName);
+  const group = requireGroup(state, "leave_group", groupName);
   const members = group.members.filter(({ id }) => id !== member);
   if (members.length === group.members.length) return { generation: group.generation };
   return rebalance(state, { ...group, members }, timeMs);

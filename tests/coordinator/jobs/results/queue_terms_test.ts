@@ -1,13 +1,13 @@
 /** These tests check that the user of a queue reads "queue", and the user of a stream does not. */
 
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import { releasedSentence } from "../../../../lib/base/compat/released_phrases.ts";
 import { TrilogError } from "../../../../lib/base/errors.ts";
 import { queueError } from "../../../../lib/client/queues/queue_errors.ts";
-import { queueWording } from "../../../../lib/protocol/jobs/queue_terms.ts";
 import { SecuredCluster } from "../../../protocol/access/secured_cluster.ts";
 import { run } from "./command_line.ts";
 import { failure, smallScenario } from "./scenario.ts";
+import { sentence } from "../../../../lib/base/text/sentence.ts";
+import { partitionNoun } from "../../../../lib/protocol/nouns.ts";
 
 function assertNamesQueue(text: string, name = "mail"): void {
   assertStringIncludes(text.toLowerCase(), `queue ${name}`);
@@ -117,24 +117,9 @@ Deno.test("warnings, and the errors of an event, use the names that the program 
     assertStringIncludes(await run(world, "group pause paid"), "instead: paid.receipt");
   }));
 
-Deno.test("commands, other names and the texts of users keep their words", () => {
-  const inQueueTerms = (kind, name, text) =>
-    String(releasedSentence(text).in(queueWording(kind, name)));
-  const texts = [
-    "Run trilog group set set --topic set, or trilog topic set",
-    "group set2 reads topic set.history and the dead-letter topic set",
-    'Cannot find job "the group set": none. Its last error was: the group set has no topic set',
-  ];
-  assertEquals(texts.map((text) => inQueueTerms("queue", "set", text)), texts);
-  assertEquals(
-    inQueueTerms("subscription", "a.b", "Group a.b is full. Empty the group, or topic a.b."),
-    "Subscription a.b is full. Empty the subscription, or topic a.b.",
-  );
-});
-
 Deno.test("a reworded error keeps its fields, and the original stays as it is", () => {
   const details = { leader: "b1", retryable: false, answered: true, cause: new Error() };
-  const message = releasedSentence("Cannot use mail/0: it has no leader");
+  const message = sentence`Cannot use ${partitionNoun("mail/0")}: it has no leader`;
   const original = new TrilogError("unavailable", message, details);
   const reworded = queueError("queue", "mail", original);
   assertEquals(reworded.message, "Cannot use queue mail: it has no leader");

@@ -181,6 +181,7 @@ export class Transitions {
 
   /** Returns the states that the job may reach by `nowMs` only because time passes. */
   afterWaiting(state: State, nowMs: number): State[] {
+    const { job: { sent, delayMs, ttlMs } } = this;
     const expiresMs = sent.fromMs + delayMs + (ttlMs ?? Infinity) - 1;
     const moved: State[] = !this.isUsedUp(state) || state.since.fromMs > nowMs ? [] : [
       { ...state, phase: "dead", since: { fromMs: state.since.fromMs, toMs: nowMs } },
