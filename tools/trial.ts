@@ -11,7 +11,7 @@ import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { delimiter } from "node:path";
 import { ignoreBecause } from "../lib/base/async/ignored_failures.ts";
-import { awaitedLater } from "../lib/base/async/deferred.ts";
+import { awaitedLater } from "../lib/base/async/awaited_later.ts";
 import { VERSION } from "../lib/base/version.ts";
 import { directCommand } from "./build/folder.ts";
 import { formOf } from "./build/paths.ts";

@@ -5,7 +5,6 @@
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { textOf, utf8 } from "../../lib/base/encoding/bytes.ts";
-import { deferred } from "../../lib/base/async/deferred.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { readBatchHeader } from "../../lib/protocol/batch/batch_header.ts";
 import { recordsOf } from "../../lib/protocol/batch/batch_reader.ts";
@@ -88,7 +87,7 @@ function valuesOf(batch: Uint8Array): string[] {
 
 Deno.test("a transaction's first batch waits for the coordinator, and later batches keep their order", async () => {
   const cluster = new Cluster(P);
-  const { promise, resolve } = deferred<void>();
+  const { promise, resolve } = Promise.withResolvers<void>();
   cluster.held = promise;
   const sent = [cluster.send("a", P), cluster.send("b", P), cluster.send("plain")];
   assertEquals(await sent[2], 0);
@@ -132,7 +131,7 @@ Deno.test("a batch that arrives after its transaction has ended does not open a 
   await cluster.close(P, false);
   await assertRejects(() => cluster.send("late", P), NotInTransaction);
   // Neither does a batch that the coordinator verified just before the transaction ended.
-  const { promise, resolve } = deferred<void>();
+  const { promise, resolve } = Promise.withResolvers<void>();
   cluster.held = promise;
   cluster.open.add(P + 1);
   const late = cluster.send("late", P + 1);
@@ -215,7 +214,7 @@ Deno.test("a response about an old transaction does not end the next one", async
   cluster.applier.timeMs = 1_000;
   await cluster.send("a", P);
   cluster.applier.timeMs += 16 * 60_000;
-  const { promise, resolve } = deferred<void>();
+  const { promise, resolve } = Promise.withResolvers<void>();
   const end = cluster.ended(P, true);
   // The coordinator has appended more entries since then.
   cluster.outcome = { ...end, decision: { term: 1, index: 50 }, commit: false };

@@ -74,7 +74,7 @@ export const lateAwait: Deno.lint.Rule = {
         node: declarator.id,
         message: `${name} has no handler while something else is awaited`,
         hint:
-          "Await both with Promise.all, or start it with awaitedLater of lib/base/async/deferred.ts",
+          "Await both with Promise.all, or start it with awaitedLater of lib/base/async/awaited_later.ts",
       });
     };
     return {

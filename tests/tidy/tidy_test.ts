@@ -97,13 +97,6 @@ const BANS: readonly Ban[] = [
       /\/(deno|system)_\w+\.ts$|^lib\/consensus\/net\/(tcp|tls\/tls)\w*\.ts$|^lib\/terminal\/children\.ts$/,
   },
   {
-    what:
-      "rmSync or cpSync, which mishandle paths outside ASCII on Windows (see system_removal.ts)",
-    pattern: /\b(rmSync|cpSync)\b/,
-    scope: /^(lib|cmd)\//,
-    allowed: /^$/,
-  },
-  {
     what: "console (take a Logger or a Terminal)",
     pattern: /\bconsole\./,
     scope: /^(lib|cmd)\/|^main\.ts$/,

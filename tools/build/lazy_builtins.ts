@@ -3,8 +3,7 @@
  * calls them. Deno evaluates such a module when it is imported, and one of them takes as long as
  * Deno's own start. Most commands import several and call none.
  *
- * The sources keep their ordinary imports, because the libraries also run in versions of Node.js
- * that have no `process.getBuiltinModule`.
+ * The sources keep their ordinary imports, so that type checks and other bundlers can follow them.
  */
 
 import process from "node:process";
@@ -13,8 +12,6 @@ import process from "node:process";
 const MODULE_HEAD = /^\/\/ \S+\.[jt]s\n(?:import .*;\n)+/gm;
 const BUILTIN_IMPORT = /^import (?:\{ (.*) \}|\* as (\w+)) from "(node:[\w/]+)";$/gm;
 const PROCESS_IMPORT = /^import (process\d*) from "node:process";\n/gm;
-/** `@std/path` asks this after Deno has already told it that the system is not Windows. */
-const PLATFORM_CHECK = ' || globalThis.process?.platform?.startsWith("win")';
 
 function loaded(module: string): string {
   return `globalThis.process.getBuiltinModule("${module}")`;
@@ -57,6 +54,5 @@ export function withLazyBuiltins(program: string): string {
     .reduce(
       (text, alias) => text.replace(RegExp(`\\b${alias}\\b`, "g"), "globalThis.process"),
       text,
-    )
-    .replace(PLATFORM_CHECK, "");
+    );
 }

@@ -64,6 +64,8 @@ def read_module(name: str) -> Module:
 def name_of(node: ast.stmt) -> str | None:
     if isinstance(node, ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef):
         return node.name
+    if isinstance(node, ast.TypeAlias):
+        return node.name.id
     if isinstance(node, ast.Assign):
         return ast.unparse(node.targets[0])
     return ast.unparse(node.target) if isinstance(node, ast.AnnAssign) else None

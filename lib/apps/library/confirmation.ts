@@ -7,7 +7,6 @@
 import type { Replica } from "../../consensus/multiraft/replica.ts";
 import type { ReplayMark } from "../../consensus/storage/directory/replay_mark.ts";
 import type { MachineAdapter } from "./adapter.ts";
-import { deferred } from "../../base/async/deferred.ts";
 
 export class Confirmation {
   /** The confirmed position. */
@@ -32,7 +31,7 @@ export class Confirmation {
   /** Resolves when a position is confirmed, which may be never. */
   reached(position: number): Promise<void> {
     if (this.covers(position)) return Promise.resolve();
-    if (!this.waiters.has(position)) this.waiters.set(position, deferred());
+    if (!this.waiters.has(position)) this.waiters.set(position, Promise.withResolvers());
     return this.waiters.get(position)!.promise;
   }
 

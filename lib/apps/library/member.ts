@@ -1,6 +1,5 @@
 /** This module runs a node with a user's machine, from its start until it has released everything. */
 
-import { deferred } from "../../base/async/deferred.ts";
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { every } from "../../base/async/periodic.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
@@ -54,7 +53,7 @@ export class Member<M extends Machine> {
   /** The position at the first read barrier. What this member caught up on before has no mark. */
   private caughtUpPosition: number | null = null;
   private confirmation: Confirmation | null = null;
-  private readonly ended = deferred<void>();
+  private readonly ended = Promise.withResolvers<void>();
   private closing: Promise<void> | null = null;
   /** The error for calls, once the node has begun to stop. */
   private refusal: TrilogError | null = null;

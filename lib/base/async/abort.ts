@@ -1,7 +1,6 @@
 /** This module waits for a promise until an abort signal fires. */
 
 import { ignoreBecause } from "./ignored_failures.ts";
-import { deferred } from "./deferred.ts";
 
 /**
  * Returns the result of `work`, or null if the signal is aborted first. The listener is removed
@@ -13,7 +12,7 @@ export async function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): P
     work.catch(ignoreBecause("the caller no longer waits"));
     return null;
   }
-  const { promise, resolve, reject } = deferred<T | null>();
+  const { promise, resolve, reject } = Promise.withResolvers<T | null>();
   const stop = () => resolve(null);
   signal.addEventListener("abort", stop, { once: true });
   work.then(resolve, reject);

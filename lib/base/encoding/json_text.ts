@@ -76,13 +76,13 @@ function endOfToken(text: string, start: number): number {
 }
 
 /** Replaces each token, and removes the whitespace between them. */
-export function rewriteTokens(text: string, rewrite: (token: string) => string): string {
+function rewriteTokens(text: string, rewrite: (token: string) => string): string {
   let rewritten = "";
   forEachToken(text, (token) => rewritten += rewrite(token));
   return rewritten;
 }
 
-export function isNumberToken(token: string): boolean {
+function isNumberToken(token: string): boolean {
   return token[0] === "-" || (token[0] >= "0" && token[0] <= "9");
 }
 

@@ -12,7 +12,6 @@ import {
   type RuntimeFiles,
 } from "./runtime_files.ts";
 import { openLocked } from "./system_node_locks.ts";
-import { removeTree } from "./system_removal.ts";
 import type { SyncThread } from "./system_sync_thread.ts";
 
 const OPEN_FLAGS = { read: "r", write: "r+", create: "wx+" } as const;
@@ -34,7 +33,7 @@ export function nodeFiles(thread: SyncThread): RuntimeFiles {
     enforcesLocks: isWindows,
     createDirectory: (path) => fs.mkdirSync(path, { recursive: true, mode: PRIVATE_DIRECTORY }),
     list: (path) => fs.readdirSync(path),
-    remove: (path) => retry(isInUse, path, () => removeTree(path)),
+    remove: (path) => retry(isInUse, path, () => fs.rmSync(path, { recursive: true, force: true })),
     rename: (from, to) => retry(isInUse, from, () => fs.renameSync(from, to)),
     open: (path, mode) => retry(isNotShared, path, () => open(path, OPEN_FLAGS[mode])),
     // Windows syncs only a handle with write access, which others refuse for a directory.

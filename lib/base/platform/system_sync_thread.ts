@@ -5,7 +5,6 @@
 
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
-import { deferred } from "../async/deferred.ts";
 
 /** The program is text so that it survives bundlers. A cloned error would lose its `code`. */
 const PROGRAM = `
@@ -34,7 +33,7 @@ export class SyncThread {
   });
   /** The thread answers in the order of the requests. */
   private readonly waiting: PromiseWithResolvers<void>[] = [];
-  private readonly exited = deferred<void>();
+  private readonly exited = Promise.withResolvers<void>();
   private endReason: unknown = null;
 
   private constructor() {
@@ -61,7 +60,7 @@ export class SyncThread {
   /** The descriptor must stay open until the promise has settled. */
   sync(descriptor: number, withMetadata: boolean): Promise<void> {
     if (this.endReason !== null) return Promise.reject(this.endReason);
-    const outcome = deferred<void>();
+    const outcome = Promise.withResolvers<void>();
     this.waiting.push(outcome);
     this.worker.postMessage([descriptor, withMetadata]);
     return outcome.promise;

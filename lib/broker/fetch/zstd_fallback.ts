@@ -1,4 +1,4 @@
-/** This module decompresses zstd batches for clients whose runtime cannot, such as Node.js 20. */
+/** The library of 0.10.0 also runs on Node.js 20, which cannot decompress zstd batches itself. */
 
 import { limits } from "../../base/limits.ts";
 import { BATCH_HEADER_BYTES, readBatchHeader } from "../../protocol/batch/batch_header.ts";

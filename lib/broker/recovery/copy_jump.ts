@@ -4,7 +4,6 @@
  * itself, so the next start completes an interrupted jump. `lib/server/copies/DESIGN.md` has the reasons.
  */
 
-import { deferred } from "../../base/async/deferred.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { logFailure } from "../../base/logging/failure_log.ts";
 import type { Logger } from "../../base/logging/logger.ts";
@@ -32,7 +31,7 @@ interface BrokerJumpOptions extends BrokerContext {
 }
 
 export class BrokerJump {
-  private readonly completion = deferred<void>();
+  private readonly completion = Promise.withResolvers<void>();
   private readonly jumped = new Set<string>();
   private isStopped = false;
   private hasBegun = false;

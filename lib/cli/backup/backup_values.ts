@@ -4,7 +4,7 @@
  */
 
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
-import { awaitedLater } from "../../base/async/deferred.ts";
+import { awaitedLater } from "../../base/async/awaited_later.ts";
 import type { PartitionRequest } from "../../client/connection/access.ts";
 import { coordinatorPartitionOf } from "../../client/connection/coordinators.ts";
 import { recordsFrom } from "../../client/consumer/partition_reads.ts";

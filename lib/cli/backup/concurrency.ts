@@ -1,6 +1,6 @@
 /** This module runs requests concurrently, up to a limit. */
 
-import { awaitedLater } from "../../base/async/deferred.ts";
+import { awaitedLater } from "../../base/async/awaited_later.ts";
 
 /**
  * Runs `run` for each item and returns the results in order. After a failure, no more items are

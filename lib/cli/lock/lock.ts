@@ -2,7 +2,6 @@
 
 import { unlessAborted } from "../../base/async/abort.ts";
 import { type Clock, sleep } from "../../base/time/clock.ts";
-import { deferred } from "../../base/async/deferred.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { formatDuration } from "../../base/text/units.ts";
 import { type Client, REQUEST_TIMEOUT_MS } from "../../client/client.ts";
@@ -179,7 +178,7 @@ class LockedCommand {
   /** Waits until the command has ended, and ends it if the lock is lost. */
   private async supervise(group: ProcessGroup, lock: Lock, clock: Clock): Promise<number> {
     const { ttl } = this.invocation.flags;
-    const loss = deferred<null>();
+    const loss = Promise.withResolvers<null>();
     if (lock.signal.aborted) loss.resolve(null);
     lock.signal.addEventListener("abort", () => loss.resolve(null));
     const status = await Promise.race([group.exited, loss.promise]);

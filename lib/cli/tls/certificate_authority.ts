@@ -3,6 +3,8 @@
  * directory, and issues certificates for the servers of a small cluster.
  */
 
+// `@peculiar/x509` needs this polyfill before it is loaded.
+import "reflect-metadata";
 import * as x509 from "@peculiar/x509";
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";

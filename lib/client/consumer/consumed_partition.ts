@@ -10,7 +10,6 @@
 
 import { Backoff, type BackoffRange } from "../../base/async/backoff.ts";
 import { sleep, type Timer } from "../../base/time/clock.ts";
-import { deferred } from "../../base/async/deferred.ts";
 import { type ErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { phrase, sentence } from "../../base/text/sentence.ts";
 import { inWordsOf } from "../application_wording.ts";
@@ -520,7 +519,7 @@ export class ConsumedPartition {
    * Returns the result of `work`, or null if a seek or the release of the partition comes first.
    */
   private async unlessWoken<T>(work: Promise<T>): Promise<T | null> {
-    const { promise, resolve, reject } = deferred<T | null>();
+    const { promise, resolve, reject } = Promise.withResolvers<T | null>();
     this.wake = () => resolve(null);
     work.then(resolve, reject);
     try {

@@ -7,7 +7,7 @@
 
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import type { Timer } from "../../base/time/clock.ts";
-import { awaitedLater } from "../../base/async/deferred.ts";
+import { awaitedLater } from "../../base/async/awaited_later.ts";
 import { type ErrorCode, isTemporary, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { every } from "../../base/async/periodic.ts";
 import { ApplicationCalls } from "../application_calls.ts";

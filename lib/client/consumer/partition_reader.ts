@@ -4,7 +4,7 @@
  */
 
 import { unlessAborted } from "../../base/async/abort.ts";
-import { awaitedLater } from "../../base/async/deferred.ts";
+import { awaitedLater } from "../../base/async/awaited_later.ts";
 import { type ErrorCode, toTrilogError } from "../../base/errors.ts";
 import { readBatchHeader } from "../../protocol/batch/batch_header.ts";
 import { type BatchRecord, recordsOf } from "../../protocol/batch/batch_reader.ts";

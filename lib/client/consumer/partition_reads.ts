@@ -5,12 +5,10 @@
 
 import { toTrilogError } from "../../base/errors.ts";
 import { readBatchHeader } from "../../protocol/batch/batch_header.ts";
-import { HAS_ZSTD } from "../../protocol/batch/compression.ts";
 import { type BatchRecord, recordsOf } from "../../protocol/batch/batch_reader.ts";
 import {
   fetchMethod,
   type FetchResponse,
-  fetchWithoutZstdMethod,
   type Isolation,
   listOffsetsMethod,
   lostOffsetsMethod,
@@ -24,7 +22,6 @@ export class PartitionReads {
     private readonly client: Pick<PartitionRequests, "partitionRequest">,
     private readonly partitionRef: { readonly topic: string; readonly partition: number },
     private readonly requestOptions: () => RequestOptions,
-    private readonly hasZstd: boolean = HAS_ZSTD,
   ) {}
 
   /**
@@ -38,17 +35,7 @@ export class PartitionReads {
   ): Promise<FetchResponse> {
     const { client, partitionRef: { topic, partition }, requestOptions } = this;
     const request = { offset, maxBytes, minBytes: 1, maxWaitMs, isolation };
-    const send = (method: typeof fetchMethod) =>
-      client.partitionRequest(topic, partition, method, request, requestOptions());
-    const response = await send(fetchMethod);
-    if (this.hasZstd) return response;
-    const first = response.batches.findIndex((batch) =>
-      readBatchHeader(batch).compression === "zstd"
-    );
-    if (first < 0) return response;
-    // The batches before it are returned first, because they need no second request.
-    if (first > 0) return { ...response, batches: response.batches.slice(0, first) };
-    return await send(fetchWithoutZstdMethod);
+    return await client.partitionRequest(topic, partition, fetchMethod, request, requestOptions());
   }
 
   /**

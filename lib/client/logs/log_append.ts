@@ -28,13 +28,7 @@ export async function appendLogMessages(
 ): Promise<void> {
   const { partitions } = await access.topic(topic);
   const records = messages.map((one) => ({ key: utf8(one.key), value: encodeLogMessage(one) }));
-  // `Map.groupBy` needs Node.js 21.
-  const byPartition = new Map<number, typeof records>();
-  for (const record of records) {
-    const partition = partitionOfKey(record.key, partitions.length);
-    if (!byPartition.has(partition)) byPartition.set(partition, []);
-    byPartition.get(partition)!.push(record);
-  }
+  const byPartition = Map.groupBy(records, ({ key }) => partitionOfKey(key, partitions.length));
   const sizeOf = ({ key, value }: typeof records[number]) =>
     key.length + value.length + RECORD_OVERHEAD_BYTES;
   await Promise.all([...byPartition].map(async ([partition, own]) => {

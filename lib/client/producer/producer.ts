@@ -4,7 +4,6 @@
  * the partition detects duplicates and stores an acknowledged message exactly once.
  */
 
-import { deferred } from "../../base/async/deferred.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { retriesExhaustedError, Retry, withTimeout } from "../../base/async/retry.ts";
 import type { PartitionAccess } from "../connection/access.ts";
@@ -112,7 +111,7 @@ export class Producer {
     encoded: EncodedMessage,
     { partition, deadline }: { partition?: number | undefined; deadline?: Deadline | undefined },
   ): Promise<Delivered> {
-    const { promise, resolve, reject } = deferred<Delivered>();
+    const { promise, resolve, reject } = Promise.withResolvers<Delivered>();
     const pending = deadline && new PendingAppend(deadline, reject);
     const delivered: Recipient = (error, position) => {
       pending?.end();
@@ -194,7 +193,7 @@ export class Producer {
       partition,
       sizeBytes: message.sizeBytes + WAITING_OVERHEAD_BYTES,
       add: () => this.add(topic, partition, copy, delivered, acceptedAtMs),
-      ended: deferred(),
+      ended: Promise.withResolvers(),
     };
     this.waiting.set(topic, (this.waiting.get(topic) ?? new Set()).add(waiting));
     this.changeBuffered(waiting.sizeBytes);

@@ -5,12 +5,7 @@
 
 import type { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
-import {
-  type Compression,
-  compressions,
-  HAS_ZSTD,
-  requireZstd,
-} from "../../protocol/batch/compression.ts";
+import { type Compression, compressions } from "../../protocol/batch/compression.ts";
 import type { Acks } from "../../protocol/mod.ts";
 import { choiceOption, durationOption, numberOption } from "../options.ts";
 
@@ -83,9 +78,6 @@ export function producerSettings(options: ProducerOptions): ProducerSettings {
   };
 }
 
-/** A batch is compressed in a timer, where no caller could catch the lack of a codec. */
-export function compressionOption(given: Compression, hasZstd: boolean = HAS_ZSTD): Compression {
-  const compression = choiceOption("compression", given, compressions);
-  if (compression === "zstd") requireZstd(hasZstd);
-  return compression;
+export function compressionOption(given: Compression): Compression {
+  return choiceOption("compression", given, compressions);
 }

@@ -2,7 +2,7 @@
 
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { displayText } from "../../base/encoding/bytes.ts";
-import { awaitedLater } from "../../base/async/deferred.ts";
+import { awaitedLater } from "../../base/async/awaited_later.ts";
 import { ID_HEADER } from "../../protocol/jobs/job_ids.ts";
 import { SENT_HEADER } from "../../protocol/jobs/job_messages.ts";
 import { EXPIRES_HEADER, NOT_BEFORE_HEADER, PRIORITY_HEADER } from "../../protocol/jobs/work.ts";

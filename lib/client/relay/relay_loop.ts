@@ -1,7 +1,6 @@
 /** This module repeats one task of a relay at an interval, on request, and after failures. */
 
 import type { Clock } from "../../base/time/clock.ts";
-import { deferred } from "../../base/async/deferred.ts";
 import { TrilogError } from "../../base/errors.ts";
 
 const FIRST_BACKOFF_MS = 500;
@@ -36,7 +35,7 @@ export class RelayLoop {
   run(): Promise<void> {
     if (this.isStopped) return Promise.reject(stoppedError());
     this.endPause();
-    return (this.nextRun ??= deferred()).promise;
+    return (this.nextRun ??= Promise.withResolvers()).promise;
   }
 
   stop(): Promise<void> {
@@ -76,7 +75,7 @@ export class RelayLoop {
     const delayMs = failures === 0
       ? this.intervalMs
       : Math.min(LONGEST_BACKOFF_MS, FIRST_BACKOFF_MS * 2 ** (failures - 1));
-    const { promise, resolve } = deferred<void>();
+    const { promise, resolve } = Promise.withResolvers<void>();
     const timer = this.clock.after(delayMs, this.endPause = () => resolve());
     await promise;
     timer.cancel();

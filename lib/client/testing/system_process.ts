@@ -1,6 +1,6 @@
 /** This module runs `trilog server` as a child process, with a temporary data directory. */
 
-import { mkdtempSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { get } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -9,7 +9,6 @@ import { TrilogError } from "../../base/errors.ts";
 import { FilesInUse } from "../../base/platform/files_in_use.ts";
 import { blockThread, hasCode } from "../../base/platform/runtime_files.ts";
 import { installedCommand, startCommand } from "../../base/platform/system_installed_command.ts";
-import { removeTree } from "../../base/platform/system_removal.ts";
 
 export interface ServerProcess {
   /** Resolves when the server is ready, and rejects if it ends before that. */
@@ -25,7 +24,12 @@ const REMOVAL_WAIT_MS = 5_000;
 
 function removeData(path: string): void {
   const rules = { isInUse: (thrown: unknown) => hasCode(thrown, IN_USE), block: blockThread };
-  new FilesInUse().retry(rules, path, () => removeTree(path), REMOVAL_WAIT_MS);
+  new FilesInUse().retry(
+    rules,
+    path,
+    () => rmSync(path, { recursive: true, force: true }),
+    REMOVAL_WAIT_MS,
+  );
 }
 
 /** The developer's token and certificates are for another cluster. */

@@ -8,7 +8,6 @@
  * still abort. Both transactions are therefore rejected.
  */
 
-import { deferred } from "../../base/async/deferred.ts";
 import { TrilogError } from "../../base/errors.ts";
 import type { Consumer, Uncommitted } from "../consumer/consumer.ts";
 import type { GroupOffsets } from "./transaction.ts";
@@ -24,7 +23,7 @@ export class ConsumerProgress {
   /** The offsets that the transaction commits, or null until its function has resolved. */
   private offsetsToCommit: ReadonlyMap<Uncommitted["partitions"][number], number> | null = null;
   private isOverlapped = false;
-  private readonly ended = deferred<void>();
+  private readonly ended = Promise.withResolvers<void>();
 
   constructor(private readonly consumer: Consumer) {}
 

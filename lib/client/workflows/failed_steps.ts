@@ -3,7 +3,7 @@
  * the worker reports a retry. DESIGN.md in this folder states the rules.
  */
 
-import { awaitedLater } from "../../base/async/deferred.ts";
+import { awaitedLater } from "../../base/async/awaited_later.ts";
 import { isError } from "../../base/errors.ts";
 import { visible } from "../../base/text/visible.ts";
 import { clippedStepError } from "../../protocol/jobs/job_steps.ts";

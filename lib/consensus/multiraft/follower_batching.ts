@@ -10,7 +10,6 @@
  * entries at once, and the two exchange their roles.
  */
 
-import { some } from "../../base/collections/iterables.ts";
 import type { Clock, Timer } from "../../base/time/clock.ts";
 import type { Raft } from "../raft/raft.ts";
 import type { Input, ReplicaId } from "../raft/types.ts";
@@ -134,8 +133,7 @@ export class FollowerBatcher {
       this.deferring.delete(leader);
     }
     if (this.deferring.size === 0) return;
-    const isPending = some(
-      this.deferring,
+    const isPending = this.deferring.entries().some(
       ([{ raft }, immediate]) => raft.unacknowledgedSinceMs(immediate) !== null,
     );
     // While proposals keep arriving, a long timer would only be cancelled again.

@@ -7,7 +7,6 @@
  * most are dropped.
  */
 
-import { groupBy } from "../../base/collections/iterables.ts";
 import { type ErrorCode, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 
@@ -104,7 +103,7 @@ export class Clients {
    * is `network`.
    */
   private clientsOfDominantNetwork(network: string): readonly Client[] {
-    const others = groupBy(this.all, (client) => client.network);
+    const others = Map.groupBy(this.all, (client) => client.network);
     others.delete(network);
     return [...others.values()].find(({ length }) => length > this.maxClients / 2) ?? [];
   }

@@ -18,7 +18,6 @@
 
 import { AssertionError } from "../../base/assert.ts";
 import { type Clock, TIME_SLICE_MS, type Timer, yieldToEventLoop } from "../../base/time/clock.ts";
-import { deferred } from "../../base/async/deferred.ts";
 import { isError, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
@@ -126,7 +125,7 @@ export class Connection {
   private writingBytes = 0;
   /** The frames that are being written. */
   private outgoing: OutgoingBytes | null = null;
-  private readonly socketEnded = deferred<void>();
+  private readonly socketEnded = Promise.withResolvers<void>();
   /** Resolves when the socket itself is closed, after the last bytes. */
   readonly ended = this.socketEnded.promise;
   /** The callers that wait in {@link drained}, with their thresholds. */

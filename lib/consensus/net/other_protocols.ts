@@ -11,7 +11,6 @@
 
 import type { ByteReservations, Release } from "../../base/load/byte_reservations.ts";
 import type { Clock, Timer } from "../../base/time/clock.ts";
-import { deferred } from "../../base/async/deferred.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import type { ClientOrigin } from "./addresses/client_origin.ts";
@@ -135,7 +134,7 @@ export class ForeignConnection implements OtherConnection, Client {
   readonly access: ClientAccess;
   readonly throttle: ByteReservations | null;
   private readonly timer: Timer;
-  private readonly handlerFinished = deferred<void>();
+  private readonly handlerFinished = Promise.withResolvers<void>();
   /** Resolves when the handler has finished. */
   readonly ended = this.handlerFinished.promise;
   private readonly closing = new AbortController();

@@ -1,7 +1,6 @@
 /** This module adapts a TCP or TLS server of the Node.js API to a `Listener`. */
 
 import type { AddressInfo, Server, Socket as NodeSocket } from "node:net";
-import { deferred } from "../../base/async/deferred.ts";
 import { type Address, formatAddress } from "./addresses/address.ts";
 import type { Listener, Socket } from "./socket.ts";
 import { NodeStream } from "./tcp_node.ts";
@@ -36,7 +35,7 @@ export class NodeListener implements Listener {
 
   /** Binds the port, or rejects with the system's error. */
   async bind({ hostname, port }: Address): Promise<this> {
-    const { promise, resolve, reject } = deferred<void>();
+    const { promise, resolve, reject } = Promise.withResolvers<void>();
     this.server.once("error", reject);
     // Without `exclusive`, the workers of `node:cluster` would share the port.
     this.server.listen({ host: hostname, port, exclusive: true }, () => resolve());
@@ -49,7 +48,7 @@ export class NodeListener implements Listener {
     if (this.isClosed) return Promise.reject(closed());
     const next = this.accepted.shift();
     if (next !== undefined) return Promise.resolve(next);
-    this.waiting ??= deferred();
+    this.waiting ??= Promise.withResolvers();
     return this.waiting.promise;
   }
 

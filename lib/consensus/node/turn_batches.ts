@@ -4,7 +4,6 @@
  */
 
 import type { Clock } from "../../base/time/clock.ts";
-import { deferred } from "../../base/async/deferred.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import { oncePerTurn } from "../../base/async/periodic.ts";
@@ -84,7 +83,7 @@ export class TurnBatches {
   /** Adds one request. Resolves with its response or rejects with its error. */
   addOne(content: Uint8Array, endMs: number): Promise<Packable> {
     const batch = this.batchFor(content, endMs);
-    const caller = deferred<Packable>();
+    const caller = Promise.withResolvers<Packable>();
     appendToBatch(batch, content);
     batch.callers.push(caller);
     return caller.promise;

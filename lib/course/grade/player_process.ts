@@ -23,7 +23,7 @@ import {
   unfinishedScenario,
   ungradedScenario,
 } from "./results.ts";
-import { awaitedLater } from "../../base/async/deferred.ts";
+import { awaitedLater } from "../../base/async/awaited_later.ts";
 import { type ProcessUsage, usageOf } from "../../base/platform/deno_processor_time.ts";
 import { type Expiry, STARVATION_FACTOR, Watchdog } from "./watchdog.ts";
 

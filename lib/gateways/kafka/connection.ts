@@ -10,7 +10,7 @@ import type { AppendQueue } from "../../base/load/append_queue.ts";
 import type { Release } from "../../base/load/byte_reservations.ts";
 import { concatBytes } from "../../base/encoding/bytes.ts";
 import type { Clock, Timer } from "../../base/time/clock.ts";
-import { awaitedLater, deferred } from "../../base/async/deferred.ts";
+import { awaitedLater } from "../../base/async/awaited_later.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { UNTHROTTLED_BYTES } from "../../base/load/request_throttle.ts";
@@ -81,7 +81,7 @@ interface PendingRequest {
 export class KafkaConnection {
   private readonly reader: FrameReader;
   private readonly tickets = new ConnectionTickets();
-  private readonly failure = deferred<void>();
+  private readonly failure = Promise.withResolvers<void>();
   /** The requests in the order of their arrival. */
   private readonly pending: PendingRequest[] = [];
   private pendingBytes = 0;
@@ -197,7 +197,7 @@ export class KafkaConnection {
     tickets: RequestTickets,
   ): Promise<void> {
     const { dispatcher, peer } = this.options;
-    const started = deferred<void>();
+    const started = Promise.withResolvers<void>();
     const start = () => {
       started.resolve();
       return dispatcher.respond(frame, peer, tickets);

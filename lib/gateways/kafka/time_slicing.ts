@@ -5,7 +5,6 @@
  */
 
 import { type Clock, TIME_SLICE_MS, yieldToEventLoop } from "../../base/time/clock.ts";
-import { deferred } from "../../base/async/deferred.ts";
 import { TrilogError } from "../../base/errors.ts";
 
 const MAX_CONCURRENT_ITEMS = 64;
@@ -129,7 +128,7 @@ export class ProduceOrder {
     first: number,
     precondition: Promise<void> | null,
   ): Promise<void> {
-    const { promise, resolve } = deferred<void>();
+    const { promise, resolve } = Promise.withResolvers<void>();
     this.allStarted = promise;
     try {
       if (precondition !== null) await precondition;

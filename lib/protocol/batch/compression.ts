@@ -43,7 +43,6 @@ export function compress(compression: Compression, bytes: Uint8Array): Uint8Arra
     case "lz4":
       return encodeLz4(bytes);
     case "zstd":
-      requireZstd();
       return zlib.zstdCompressSync(bytes, { chunkSize: maxZstdBytes(bytes.length) });
   }
 }
@@ -71,7 +70,6 @@ export function decompress(
       case "lz4":
         return decodeLz4(bytes, maxBytes, isStrict);
       case "zstd":
-        requireZstd();
         return requireFullyConsumed(zlib.zstdDecompressSync(bytes, options), bytes);
     }
   } catch (thrown) {
@@ -97,7 +95,6 @@ export async function decompressInParts(
   // The stream continues only after its last chunk has been consumed.
   const options = { chunkSize: PART_BYTES, readableHighWaterMark: 1 };
   const isGzip = compression === "gzip";
-  if (!isGzip) requireZstd();
   const stream = isGzip ? zlib.createGunzip(options) : zlib.createZstdDecompress(options);
   const parts: Uint8Array[] = [];
   let length = 0;
@@ -131,7 +128,6 @@ export async function compressInParts(
       await yieldNow();
     }
   }
-  if (compression === "zstd") requireZstd();
   const options = { chunkSize: maxZstdBytes(bytes.length) };
   const stream = compression === "gzip" ? zlib.createGzip() : zlib.createZstdCompress(options);
   const parts: Uint8Array[] = [];
@@ -158,19 +154,6 @@ function maxZstdBytes(bytes: number): number {
 /** Whether the runtime stopped at `maxOutputLength`. */
 function isOverflow(thrown: unknown): boolean {
   return isError(thrown) && "code" in thrown && thrown.code === "ERR_BUFFER_TOO_LARGE";
-}
-
-/**
- * Whether the runtime has zstd, which Node.js lacks before version 22.15. Deno is not asked, so that
- * a command does not have to load the module.
- */
-export const HAS_ZSTD = "Deno" in globalThis || "zstdCompressSync" in zlib;
-
-/** Throws `invalid_argument` if the runtime has no zstd. */
-export function requireZstd(hasZstd: boolean = HAS_ZSTD): void {
-  if (hasZstd) return;
-  const reason = "this runtime has no zstd. Use Node.js 22.15 or later";
-  throw new TrilogError("invalid_argument", `Cannot use compression zstd: ${reason}`);
 }
 
 /** Returns the decompressed bytes. Throws if part of the input was not consumed. */

@@ -23,7 +23,7 @@ import { readTail } from "../../terminal/lines.ts";
 import { type AppVerdict, appVerdictOf } from "./app_verdict.ts";
 import { Fleet } from "./fleet.ts";
 import { QueueServers } from "./queue_servers.ts";
-import { awaitedLater } from "../../base/async/deferred.ts";
+import { awaitedLater } from "../../base/async/awaited_later.ts";
 
 export interface AppSettings {
   /** The shell command that starts the program. */

@@ -31,7 +31,7 @@ import { waitLines } from "./silence.ts";
 import { startSteps } from "./steps.ts";
 import { startStore } from "./store.ts";
 import type { RunSummary, Workload } from "./workload.ts";
-import { awaitedLater } from "../../base/async/deferred.ts";
+import { awaitedLater } from "../../base/async/awaited_later.ts";
 
 /**
  * The workloads. A run records a history, which lists the clients' requests and responses. Each

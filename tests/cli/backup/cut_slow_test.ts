@@ -5,7 +5,6 @@
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { existsSync } from "@std/fs";
-import { deferred } from "../../../lib/base/async/deferred.ts";
 import { deleteBefore } from "../../../lib/broker/retention/retention.ts";
 import { coordinatorPartitionOf } from "../../../lib/client/connection/coordinators.ts";
 import * as protocol from "../../../lib/protocol/mod.ts";
@@ -27,7 +26,7 @@ const headers = [{ key: "padding", value: "x".repeat(66_000) }];
 
 /** Opens a transaction with one stored message in a topic. Resolving `end` commits it. */
 async function openTransaction(world: World, topic: string) {
-  const end = deferred<void>();
+  const end = Promise.withResolvers<void>();
   const done = world.newProgram().client.transaction(async (transaction) => {
     for (const value of ["open", "open too"]) await transaction.produce(topic, { value, headers });
     await end.promise;
@@ -83,7 +82,7 @@ Deno.test("a backup has the messages behind an open transaction, even if that co
 async function commitDuringCut(world: World, disturb: () => Promise<unknown>, leaseMs = 10_000) {
   for (const topic of ["a", "b"]) await world.createTopic(topic);
   const backup = world.startBackup({ limits: { leasesMs: [leaseMs, 10_000], maxDelayMs: 10_000 } });
-  const between = deferred<void>();
+  const between = Promise.withResolvers<void>();
   let [isLeased, isWaiting] = [false, false];
   beforeRequests(backup, (method, topic) => {
     isLeased ||= method === protocol.delayCommitsMethod.name;
@@ -135,7 +134,7 @@ Deno.test("the cut waits until a decided commit has reached all of its partition
   await world.produce("b", "first");
   const { participant } = world.leaderOf("b")!.served;
   const close = participant.close.bind(participant);
-  const late = deferred<void>();
+  const late = Promise.withResolvers<void>();
   participant.close = (ended) => late.promise.then(() => close(ended));
   await world.settle(world.client.transaction(async (transaction) => {
     for (const topic of ["a", "b"]) await transaction.produce(topic, { value: "both" });
@@ -190,7 +189,7 @@ Deno.test("a pin expires without its backup, which then fails and leaves no file
 Deno.test("a slow backup renews its pins", async () => {
   const world = await compactedWorld(8);
   const backup = world.startBackup({ limits: { fetchBytes: 1, pinMs: 2_000 } });
-  const slow = deferred<void>();
+  const slow = Promise.withResolvers<void>();
   beforeRequests(backup, (method) => method === protocol.backupFetchMethod.name && slow.promise);
   await world.cluster.run(25_000);
   slow.resolve();

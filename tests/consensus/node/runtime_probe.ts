@@ -4,7 +4,7 @@
  */
 
 import assert from "node:assert/strict";
-import fs, { existsSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import process from "node:process";
 import { connectTcp } from "../../../lib/consensus/net/tcp.ts";
 import { bindSockets } from "../../../lib/consensus/net/tcp_bound.ts";
@@ -44,8 +44,6 @@ disk.rename("a/one", "a/two");
 await disk.syncDirectories(["", "a"]);
 assert(existsSync("data/a/two"));
 disk.makeDirectory("a/José/b");
-// On Windows, some releases of Node.js do this for a path with such a name.
-fs.rmSync = () => {};
 disk.remove("a");
 assert(!existsSync("data/a"));
 assert.deepEqual(disk.list("a"), []);

@@ -1,7 +1,6 @@
 /** These tests check that the journal grows in the background, and only as far as it is used. */
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { deferred } from "../../../lib/base/async/deferred.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import type { LogStore } from "../../../lib/consensus/storage/store.ts";
 import { Prng } from "../../../lib/base/prng.ts";
@@ -54,7 +53,7 @@ Deno.test("the journal grows with its use, and zeros go only into the file that 
 
 Deno.test("a file takes no batches while it grows, and the other one is extended instead", async () => {
   const { disk, write, sizes, lastIndexesAfterPowerLoss } = running();
-  const slow = deferred<void>();
+  const slow = Promise.withResolvers<void>();
   let syncs = 0;
   onOpened(disk, "journal/2", (file) => {
     const sync = file.sync.bind(file);

@@ -1,7 +1,6 @@
 /** These tests check the journal that lets many logs share one sync. */
 
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
-import { deferred } from "../../../lib/base/async/deferred.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { NoDescriptorError } from "../../../lib/consensus/storage/disks/disk.ts";
 import { FORMAT_VERSION, preamble } from "../../../lib/consensus/storage/file_format.ts";
@@ -236,7 +235,7 @@ Deno.test("batches of an earlier lap are ignored, whether or not they are corrup
 
 Deno.test("a power failure during the first write of a lap is not reported as corruption", async () => {
   const disk = new JournalDisk();
-  const settled = deferred<void>();
+  const settled = Promise.withResolvers<void>();
   onOpened(disk, ".segment", (file) => {
     const sync = file.sync.bind(file);
     file.sync = () => settled.promise.then(sync);

@@ -1,7 +1,6 @@
 /** This module puts a cluster into the state in which the dead letters of group `g` are in transit. */
 
 import { assert } from "@std/assert";
-import { deferred } from "../../../lib/base/async/deferred.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { ServedPartition } from "../../../lib/broker/served_partition.ts";
@@ -43,7 +42,7 @@ export async function start(level = HIGHEST_LEVEL): Promise<World> {
 
 /** Rejects the next jobs with one request, so that all their letters wait at the same time. */
 export async function reject(world: World, count: number): Promise<void> {
-  const allRunning = deferred<void>();
+  const allRunning = Promise.withResolvers<void>();
   let running = 0;
   const options = { group: "g", deadLetters: "dead", concurrency: count };
   const worker = world.client.process("jobs", options, async (job) => {

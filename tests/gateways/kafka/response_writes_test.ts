@@ -3,7 +3,6 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { ByteReservations } from "../../../lib/base/load/byte_reservations.ts";
 import { concatBytes, int32At } from "../../../lib/base/encoding/bytes.ts";
-import { deferred } from "../../../lib/base/async/deferred.ts";
 import { KafkaConnection } from "../../../lib/gateways/kafka/connection.ts";
 import { Dispatcher } from "../../../lib/gateways/kafka/dispatcher.ts";
 import { UnreadResponses } from "../../../lib/gateways/kafka/fetch/fetching.ts";
@@ -18,7 +17,10 @@ const ANSWER = { responses: [] };
 /** Connects a client that sends Produce requests, whose correlation ids count from 0. */
 async function connect(requests: number, bytesPerWrite = Infinity, batchBytes = 0) {
   const clock = new VirtualClock();
-  const results = Array.from({ length: requests }, () => deferred<typeof ANSWER | null>());
+  const results = Array.from(
+    { length: requests },
+    () => Promise.withResolvers<typeof ANSWER | null>(),
+  );
   const frames = results.map((_, correlationId) => {
     const header = { version: 7, correlationId, clientId: null };
     const partitionData = [{ index: 0, records: new Uint8Array(batchBytes) }];

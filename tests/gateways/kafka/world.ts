@@ -2,7 +2,6 @@
  * This module runs real brokers with their Kafka gateways, under stub managers that have one topic.
  */
 
-import { deferred } from "../../../lib/base/async/deferred.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { isValidName } from "../../../lib/base/limits.ts";
@@ -45,7 +44,7 @@ export class KafkaWorld {
 
   /** The cluster's feature level as the gateways know it. */
   level = HIGHEST_LEVEL;
-  readonly levelReceived = deferred<void>();
+  readonly levelReceived = Promise.withResolvers<void>();
   onLevelAsked = () => {};
 
   private constructor(readonly brokers: TestBrokers) {}

@@ -1,7 +1,7 @@
 /** This test checks that long polls and streams end when their user is removed. */
 
 import { assertEquals, assertRejects } from "@std/assert";
-import { awaitedLater } from "../../../lib/base/async/deferred.ts";
+import { awaitedLater } from "../../../lib/base/async/awaited_later.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { kafkaError } from "../../../lib/gateways/kafka/wire/error_codes.ts";
 import {

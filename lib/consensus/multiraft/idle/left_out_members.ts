@@ -5,7 +5,6 @@
  * therefore probes it now and then, and the member's reply wakes the group.
  */
 
-import { take } from "../../../base/collections/iterables.ts";
 import type { ReplicaId } from "../../raft/types.ts";
 import type { Replica } from "../replica.ts";
 
@@ -45,7 +44,7 @@ export class LeftOutMembers {
   tick(nowMs: number): void {
     if (this.members.size === 0 || nowMs < this.nextRoundMs) return;
     this.nextRoundMs = nowMs + this.intervalMs;
-    for (const [leader, members] of take(this.members, GROUPS_PER_ROUND)) {
+    for (const [leader, members] of this.members.entries().take(GROUPS_PER_ROUND).toArray()) {
       this.members.delete(leader);
       this.members.set(leader, members);
       for (const member of members) this.probe(leader, member);

@@ -29,7 +29,6 @@
  * - A library user's machine fails to give its state: The checkpoint is skipped in the same way.
  */
 
-import { deferred } from "../../../base/async/deferred.ts";
 import { assert } from "../../../base/assert.ts";
 import { type Clock, type Timer, yieldToEventLoop } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
@@ -216,7 +215,7 @@ export class Checkpoints {
 
   /** Makes the states that are frozen from now on wait for {@link resumeWriting}. */
   suspendWriting(): void {
-    this.writeTurn ??= deferred();
+    this.writeTurn ??= Promise.withResolvers();
   }
 
   resumeWriting(): void {

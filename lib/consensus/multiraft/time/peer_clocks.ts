@@ -1,6 +1,5 @@
 /** This module stores the clock readings of a process's peers, and finds their middle values. */
 
-import { groupBy } from "../../../base/collections/iterables.ts";
 import type { Clock } from "../../../base/time/clock.ts";
 import type { ClockReading } from "../../net/reports/clock_readings.ts";
 import type { ReplicaId } from "../../raft/types.ts";
@@ -118,7 +117,7 @@ export class PeerClocks {
   private get ranking(): Ranking {
     if (this.cachedRanking !== null) return this.cachedRanking;
     const heard = [...this.peers.values()].filter((readings) => readings.length > 0);
-    const servers = groupBy(heard, (readings) => readings[0].server);
+    const servers = Map.groupBy(heard, (readings) => readings[0].server);
     const ownProcessCount = 1 + (servers.get(this.server)?.length ?? 0);
     servers.delete(this.server);
     const others = [...servers.values()];

@@ -8,7 +8,6 @@
 
 import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { unlessAborted } from "../../../base/async/abort.ts";
-import { deferred } from "../../../base/async/deferred.ts";
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import type { Packable } from "../../../base/encoding/msgpack.ts";
 import { resolvesWithin } from "../../../base/async/retry.ts";
@@ -177,7 +176,7 @@ export class MappedRpcClient extends RpcClient {
   private async dialCandidates(address: string): Promise<void> {
     const { bootstrap, clock } = this.settings;
     const isFound = () => this.leadsTo(this.routes.get(address) ?? address, address);
-    const found = deferred<void>();
+    const found = Promise.withResolvers<void>();
     const dial = async (candidates: readonly string[]) => {
       await Promise.allSettled(candidates.map(async (candidate) => {
         await this.connect(candidate);

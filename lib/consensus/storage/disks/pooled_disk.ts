@@ -10,7 +10,6 @@
  * was removed or replaced stays open, because it could not be reopened.
  */
 
-import { find } from "../../../base/collections/iterables.ts";
 import {
   type Disk,
   type DiskFile,
@@ -158,8 +157,8 @@ export class PooledDisk extends DiskLayer {
 
   /** Closes the least recently used file. Returns false if no file can be closed. */
   private closeLeastRecentlyUsed(): boolean {
-    const file = find(this.inUse, (file) => !file.isBusy && !file.isUnsynced) ??
-      find(this.inUse, (file) => !file.isBusy);
+    const file = this.inUse.values().find((file) => !file.isBusy && !file.isUnsynced) ??
+      this.inUse.values().find((file) => !file.isBusy);
     file?.releaseDescriptor();
     return file !== undefined;
   }

@@ -8,7 +8,7 @@
  */
 
 import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
-import { awaitedLater } from "../../../base/async/deferred.ts";
+import { awaitedLater } from "../../../base/async/awaited_later.ts";
 import { sleep } from "../../../base/time/clock.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import { type Fetched, PartitionReader } from "../../../client/consumer/partition_reader.ts";

@@ -10,7 +10,7 @@ import { createServer as createSecureServer, Server as SecureServer } from "node
 import { type AddressInfo, connect, type Server as Listener, type Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { type Logger, silentLogger } from "../../../base/logging/logger.ts";
-import { awaitedLater } from "../../../base/async/deferred.ts";
+import { awaitedLater } from "../../../base/async/awaited_later.ts";
 import { logFailure } from "../../../base/logging/failure_log.ts";
 import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { utf8 } from "../../../base/encoding/bytes.ts";

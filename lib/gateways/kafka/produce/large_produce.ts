@@ -5,7 +5,7 @@
  * batch at a time. That memory is reserved before the batch is read.
  */
 
-import { awaitedLater } from "../../../base/async/deferred.ts";
+import { awaitedLater } from "../../../base/async/awaited_later.ts";
 import type { Release } from "../../../base/load/byte_reservations.ts";
 import { limits } from "../../../base/limits.ts";
 import { kafkaError } from "../wire/error_codes.ts";

@@ -4,7 +4,6 @@
  * all data that the file held must already be durable in the segments.
  */
 
-import { find } from "../../../base/collections/iterables.ts";
 import { equalBytes } from "../../../base/encoding/bytes.ts";
 import * as journal from "../../../consensus/storage/journal/journal_batch.ts";
 import {
@@ -33,8 +32,7 @@ export function describeDataLostByWrite(
   const numbers = Array.from({ length: journal.JOURNAL_FILES }, (_, at) => at + 1);
   const file = numbers.find((number) => joinPath(root, journalFile(number)) === path);
   if (file === undefined) return null;
-  const lost = find(
-    partsIn(disk.contentOf(path).cached, journal.journalSeed(owner, file)),
+  const lost = partsIn(disk.contentOf(path).cached, journal.journalSeed(owner, file)).find(
     (part) => !isDurable(disk, root, part),
   );
   if (lost === undefined) return null;
