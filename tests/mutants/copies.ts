@@ -134,13 +134,4 @@ export const copyMutants: readonly Mutant[] = [
     killers,
     filter: "whose --join names",
   },
-  {
-    name: "copy-raises-its-level-unasked",
-    file: RUN,
-    find: " && cluster.level >= COPY_JUMP_LEVEL",
-    put: "",
-    breaks: "A start on a copy ends the way back to the earlier release.",
-    killers,
-    filter: "below the jump's level",
-  },
 ];

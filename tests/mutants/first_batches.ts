@@ -8,20 +8,11 @@ const gapKillers = ["tests/gateways/kafka/sequence_gaps_test.ts"];
 
 export const firstBatchMutants: readonly Mutant[] = [
   {
-    name: "leader-lets-first-batch-be-overtaken",
-    file: LEADER,
-    find: "if (!mayResume) throw earlierBatchFirst(header);",
-    put: "",
-    breaks: "Below feature level 4, a refused first batch is reported as delivered.",
-    killers,
-    seeds: [{ system: "producers", first: 1, count: 60 }],
-  },
-  {
     name: "machine-lets-first-batch-be-overtaken",
     file: "lib/partition/machine.ts",
     find: "this.senders.producers.requireFirstSequence(header);",
     put: "",
-    breaks: "At feature level 4, a refused first batch is reported as delivered.",
+    breaks: "A refused first batch is reported as delivered.",
     killers,
     seeds: [{ system: "producers", first: 1, count: 60 }],
   },

@@ -344,7 +344,7 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
   {
     name: "delayed-change-confirms-directory",
     file: "lib/client/connection/topic_directory.ts",
-    find: "update?.topics === null ? maxWaitMs : 0",
+    find: "update.topics === null ? maxWaitMs : 0",
     put: "maxWaitMs",
     breaks: "After a delayed response, an old retention period applies for five seconds too long.",
     killers: ["tests/client/topic_directory_test.ts"],

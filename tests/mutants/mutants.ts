@@ -58,7 +58,6 @@ import { storeHttpMutants } from "./store_http.ts";
 import { ticketMutants } from "./tickets.ts";
 import { transactionMutants } from "./transactions.ts";
 import { lateCopyMutants } from "./late_copies.ts";
-import { upgradeMutants } from "./upgrades.ts";
 import { workerMutants } from "./workers.ts";
 import { workflowVersionMutants } from "./workflow_versions.ts";
 import { writeBufferMutants } from "./write_buffers.ts";
@@ -99,7 +98,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...sqsDeliveryMutants,
   ...transactionMutants,
   ...lateCopyMutants,
-  ...upgradeMutants,
   ...jobFailureMutants,
   ...deadLetterMutants,
   ...jobModelMutants,

@@ -95,8 +95,8 @@ export const permissionMutants: readonly Mutant[] = [
   {
     name: "gateway-acts-as-server",
     file: "lib/protocol/access/delegation.ts",
-    find: "return await send(wrapForDelegation(method, requester));",
-    put: "return await send(method);",
+    find: 'principal.kind === "user" ? wrapForDelegation(method, requester) : method',
+    put: "method",
     breaks:
       "A user writes into another group's dead-letter topic over HTTP or as a share consumer.",
     killers: [GROUPS],
@@ -148,14 +148,6 @@ export const permissionMutants: readonly Mutant[] = [
     put: "noSuchWorkGroup(this.name);\n    this.current();",
     breaks: "A user who may only inspect jobs cancels them.",
     killers: ["tests/protocol/access/inspect_test.ts"],
-  },
-  {
-    name: "inspect-reaches-earlier-release",
-    file: "lib/protocol/users.ts",
-    find: "isKnownAt(level, values[at])",
-    put: "at >= 0",
-    breaks: "An earlier release cannot list users or take a backup once a user may inspect jobs.",
-    killers: ["tests/releases/inspect_grants_test.ts"],
   },
   {
     name: "delegated-login-unchecked",

@@ -73,8 +73,8 @@ export const queueMutants: readonly Mutant[] = [
   {
     name: "epoch-of-the-entry",
     file: "lib/gateways/kafka/fetch/fetching.ts",
-    find: " && reportsCurrentTerm(host, outcome.partition)) {",
-    put: " && !reportsCurrentTerm(host, outcome.partition)) {",
+    find: "for (const batch of batches) patchLeaderEpoch(batch, replica.raft.term);",
+    put: "",
     breaks: "Leader epochs decrease as offsets increase in a compacted partition.",
     killers: ["tests/gateways/kafka/leader_epochs_test.ts"],
   },
@@ -93,14 +93,6 @@ export const queueMutants: readonly Mutant[] = [
     put: "(this.maxIntervalMs < 0 &&",
     breaks: "The last messages of an idle topic never expire.",
     killers: ["tests/broker/retention_test.ts"],
-  },
-  {
-    name: "level-rises-over-a-user-topic",
-    file: "lib/consensus/node/level_service.ts",
-    find: "    if (obstacle !== null) {",
-    put: '    if (obstacle === "") {',
-    breaks: "A user's topic that has the internal name is mistaken for the internal topic.",
-    killers: ["tests/manager/internal_topic_test.ts"],
   },
   {
     name: "aborted-message-supersedes",
