@@ -3,7 +3,7 @@
  * keeps the same members.
  *
  * An interrupted upgrade has these outcomes:
- * - Some servers run the new build and some the old: The level stays 1, and each server can start
+ * - Some servers run the new build and some the old: The level stays, and each server can start
  *   with either build.
  * - All servers run the new build but the level is not raised yet: The same holds. The one-hour
  *   wait before an automatic raise restarts with the next leader.
@@ -21,7 +21,7 @@
  * - A member is far behind: It receives a snapshot in the format of the level at the snapshot's
  *   last entry.
  * - The managers' level is raised but a partition receives no writes: The partition keeps its level
- *   indefinitely.
+ *   until its next election.
  * - A partition's leader is deposed between the raise and a command: The command is never in the
  *   log without the raise before it.
  * - A bootstrap is stored at a level that one of its nodes then no longer supports: A new bootstrap
