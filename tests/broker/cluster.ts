@@ -52,6 +52,7 @@ import { temporaryDirectory } from "../support/surroundings.ts";
 import { FlowingTime } from "../support/virtual_time.ts";
 import { groupOf, unlimited } from "../manager/metadata/fixture.ts";
 import { ServedPartition } from "../../lib/broker/served_partition.ts";
+import { SERVED_LEVEL } from "../../lib/base/levels.ts";
 import { serveHttpConsumers } from "../../lib/gateways/registrations/broker_service.ts";
 
 export const NAMES = ["b1", "b2", "b3"];
@@ -245,7 +246,7 @@ export class FakeManagers {
   }
 
   /** The feature level that is reported to the brokers. */
-  level = 1;
+  level: number = SERVED_LEVEL;
 
   get address(): string {
     return this.node.address;

@@ -1,7 +1,4 @@
-/**
- * These tests check the committed offsets of groups and HTTP consumers. Partitions store them at
- * feature level 1, and coordinator partitions store them from feature level 2 on.
- */
+/** These tests check the committed offsets of groups and HTTP consumers, which coordinators store. */
 
 import { assert, assertEquals } from "@std/assert";
 import {
@@ -51,7 +48,6 @@ async function fill(cluster: TestBrokers): Promise<void> {
     await ask(commitMethod, { ...claimant, offset: at });
   }
   const kept = { group: "kafka", born: 3, generation: 4, offset: 7, metadata: "a remark" };
-  // A partition at feature level 1 cannot store the leader epoch.
   await ask(storeOffsetMethod, { ...kept, member: "", leaderEpoch: 2 });
   for (const consumer of [1, 2]) {
     const { offset } = await ask(dequeueMethod, { consumer, requestId: "first", sequence: 0 });
@@ -88,14 +84,14 @@ async function checkAll(cluster: TestBrokers): Promise<void> {
     offset: 7,
     metadata: "a remark",
     undecided: false,
-    leaderEpoch: null,
+    leaderEpoch: 2,
   });
   assertEquals(await ask(consumerPositionMethod, { consumer: 1 }), { size: 8, sequence: 1 });
   const again = await ask(dequeueMethod, { consumer: 1, requestId: "first", sequence: 0 });
   assertEquals(again.offset, 0, "a repeat gets the same message");
 }
 
-Deno.test("groups and consumers keep their offsets when coordinators take over, and after restarts", async () => {
+Deno.test("groups and consumers keep their offsets across snapshots and restarts", async () => {
   // Small segments make the coordinator partitions take snapshots before the restart.
   await using cluster = await TestBrokers.hosting(3, 4_096);
   const ask = requester(cluster);
@@ -113,12 +109,6 @@ Deno.test("groups and consumers keep their offsets when coordinators take over, 
       committed += 1;
     }
   })();
-  cluster.managers.level = 2;
-  await cluster.until("b1 hears of it", () => cluster.get("b1").broker.level === 2);
-  await checkAll(cluster);
-  const hasNone = (name: string) =>
-    cluster.partition(name)!.machine.unmigratedOffsetTables === null;
-  await cluster.until("the partition has handed all over", () => NAMES.every(hasNone));
   const coordinatorPartitions = () =>
     [...cluster.get("b1").broker.hosting.served()].filter((served) =>
       served instanceof CoordinatorPartition
@@ -134,7 +124,7 @@ Deno.test("groups and consumers keep their offsets when coordinators take over, 
   await cluster.waitForLeader("b1");
   await checkAll(cluster);
   assertEquals((await ask(committedOffsetMethod, { group: "busy", born: 3 })).offset, 9);
-  // A claim fences earlier members, regardless of where the offsets were stored when it was made.
+  // A claim fences earlier members.
   await ask(claimMethod, { group: "a", born: 3, generation: 6, member: "n" });
   const [leader] = cluster.leaders();
   const late = { ...TARGET, group: "a", generation: 5, member: "m", offset: 8 };
@@ -148,15 +138,9 @@ Deno.test("groups and consumers keep their offsets when coordinators take over, 
 
 Deno.test("coordinators delete the offsets of deleted groups and of deleted topics", async () => {
   await using cluster = await TestBrokers.start(1);
-  cluster.managers.level = 2;
   await cluster.host("b1");
   const ask = requester(cluster);
   await fill(cluster);
-  const { machine } = cluster.partition("b1")!;
-  await cluster.until("the homes have all", async () => {
-    await cluster.produce("b1", batchOf(1));
-    return machine.unmigratedOffsetTables === null;
-  });
   await deleteGroup(cluster, "a");
   cluster.managers.registeredConsumers = 2;
   const { broker } = cluster.get("b1");

@@ -26,7 +26,6 @@ function isOnDisk(directory: string, text: string): boolean {
 
 Deno.test("a superseded value is removed from every disk after the maximum lag, without further writes", async () => {
   await using cluster = await TestBrokers.start(3);
-  cluster.managers.level = 2;
   cluster.assign(NAMES, { compaction });
   await cluster.until("all replicas to end their segments by age", () => {
     const spanOf = (name: string) =>
@@ -48,7 +47,6 @@ Deno.test("a superseded value is removed from every disk after the maximum lag, 
 
 Deno.test("a tombstone is removed from a partition without further writes", async () => {
   await using cluster = await TestBrokers.start(3);
-  cluster.managers.level = 2;
   cluster.assign(NAMES, { compaction: { ...compactionOf(COMPACT)!, ...ONE_SECOND } });
   const builder = new BatchBuilder();
   builder.add(utf8("deleted"), utf8("1"), 1);

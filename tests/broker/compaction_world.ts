@@ -19,6 +19,7 @@ import {
   type PartitionCommand,
 } from "../../lib/partition/commands.ts";
 import type { PartitionMachine } from "../../lib/partition/machine.ts";
+import { SERVED_LEVEL } from "../../lib/base/levels.ts";
 import { PartitionWorld } from "./partition_world.ts";
 
 export interface Message {
@@ -48,7 +49,7 @@ export class CompactionWorld extends PartitionWorld {
   constructor(private readonly random = new Prng(1)) {
     super();
     this.applier.timeMs = 1_000_000;
-    this.applier.level = this.replica.level = 2;
+    this.applier.level = SERVED_LEVEL;
     this.replica.propose = async (command) => {
       await Promise.resolve();
       if (this.commandsLeft-- <= 0) throw new TrilogError("not_leader", "Cannot write: gone");

@@ -151,12 +151,10 @@ Deno.test("a first key refuses no stream, and the margin begins once twice as mu
   await send("logs");
 });
 
-Deno.test("there is no margin below level 8, or with a size of 0", async () => {
-  for (const options of [{ newLevel: 7 }, { diskMarginBytes: 0 }]) {
-    const { send, leave } = await start(1, options);
-    await leave(0.2 * MARGIN);
-    await send("logs");
-  }
+Deno.test("there is no margin with a size of 0", async () => {
+  const { send, leave } = await start(1, { diskMarginBytes: 0 });
+  await leave(0.2 * MARGIN);
+  await send("logs");
 });
 
 Deno.test("a broker that stores only one job finishes it after another program has filled its disk", async () => {

@@ -1,8 +1,8 @@
 /** These tests run brokers whose partitions keep their history in files, on virtual time. */
 
 import { assert, assertEquals } from "@std/assert";
+import { HISTORY_FILES_LEVEL } from "../../lib/base/stored_levels.ts";
 import { utf8 } from "../../lib/base/encoding/bytes.ts";
-import { levelMethod } from "../../lib/manager/cluster_level.ts";
 import { verifyDirectory } from "../../lib/consensus/storage/recovery/inspect.ts";
 import { deleteBefore } from "../../lib/broker/retention/retention.ts";
 import { recoverPartitionMethod } from "../../lib/protocol/mod.ts";
@@ -12,14 +12,10 @@ import { start } from "./salvage_world.ts";
 const partitionOn = (machine) => machine.broker.servedReplica("t", 0);
 const filesOn = (machine) => partitionOn(machine).replica.store.history.list();
 
-async function startWith(overrides = {}, level?: number) {
-  const world = await start(16_384, { limits: { historyItems: 1 }, ...overrides }, level);
+async function startWith(overrides = {}) {
+  const world = await start(16_384, { limits: { historyItems: 1 }, ...overrides });
   const { cluster, client, machine } = world;
   await cluster.settle(client.createTopic("t"));
-  // A partition stays at level 1 until the coordinators exist.
-  for (const { broker } of cluster.deployment.brokers) {
-    await cluster.settle(broker.coordinatorLink.prepare());
-  }
   const producer = client.producer({ lingerMs: 1, compression: "none" });
   const sent: string[] = [];
   const send = () => {
@@ -132,22 +128,24 @@ Deno.test("a follower and a recovered log get the files of the base, and trims d
   assertEquals(verifyDirectory(machine.disk), []);
 });
 
-/** Returns a world with data of level 7, and a function that raises the level. */
+/** Returns a world whose indexes are in memory, as below level 8, and a function that ends that. */
 async function startOld() {
-  const world = await startWith({}, 7);
-  const { cluster, client } = world;
+  const world = await startWith();
+  const keepers = await world.cluster.until("all replicas", () => {
+    const partitions = world.cluster.deployment.brokers.map(partitionOn);
+    return partitions.every(Boolean) &&
+      partitions.map(({ replica }) => replica.checkpoints.historyKeeper);
+  });
+  const levels = keepers.map(({ options }) => options.level);
+  for (const { options } of keepers) options.level = () => HISTORY_FILES_LEVEL - 1;
   await world.sendUneven(50);
-  for (const machine of cluster.deployment.machines) {
-    machine.stop("kill");
-    machine.maxLevel = 8;
-    machine.start();
-  }
-  await cluster.run(3_000);
+  await world.cluster.run(3_000);
   assertEquals(filesOn(world.machine), []);
   const raise = () =>
-    cluster.settle(
-      client.managers.request(levelMethod, { raise: true, deadlineMs: 9_000 }, 10_000),
-    );
+    keepers.forEach((keeper, at) => {
+      keeper.options.level = levels[at];
+      keeper.resume();
+    });
   return { ...world, raise };
 }
 
@@ -161,7 +159,7 @@ async function crashesAt(point: number): Promise<boolean> {
     if (!path.includes(count === 0 ? ".history" : directory) || (count += 1) !== point) return;
     cluster.deployment.crash(machine, CRASH_KINDS[point % CRASH_KINDS.length], 50);
   };
-  await raise();
+  raise();
   await cluster.until("the migration begins", () => count > 0);
   await cluster.run(3_000);
   machine.onOperation = () => {};
@@ -180,7 +178,7 @@ Deno.test("the migration survives a crash after each of its disk operations", as
 Deno.test("the migration waits for room on the disk", async () => {
   const { cluster, machine, raise, messages, sent } = await startOld();
   machine.onOperation = (_, path) => path.includes(".history") && machine.disk.fill(0);
-  await raise();
+  raise();
   await cluster.run(5_000);
   assert(filesOn(machine).length <= 1);
   assertEquals(await messages(), sent);

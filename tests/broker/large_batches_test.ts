@@ -6,10 +6,7 @@ import { TrilogError } from "../../lib/base/errors.ts";
 import { Prng } from "../../lib/base/prng.ts";
 import { recordsOf } from "../../lib/protocol/batch/batch_reader.ts";
 import { BatchBuilder } from "../../lib/protocol/batch/batch_writer.ts";
-import { fetchForClient } from "../../lib/broker/compat/contiguous_batches.ts";
-import { FetchService } from "../../lib/broker/fetch/fetching.ts";
-import type { Call } from "../../lib/consensus/net/rpc.ts";
-import { codeOf, NAMES, TARGET, TestBrokers } from "./cluster.ts";
+import { codeOf, NAMES, TestBrokers } from "./cluster.ts";
 
 const MIB = 1024 * 1024;
 const LIMIT = 3 * MIB;
@@ -29,7 +26,6 @@ function batchOf(number: number, bytes: number, compression: "none" | "lz4" = "n
 
 async function start(count: number, maxMessageBytes: number) {
   const cluster = await TestBrokers.start(count);
-  cluster.managers.level = 3;
   cluster.assign(NAMES.slice(0, count), { maxMessageBytes });
   await cluster.waitForLeader("b1");
   return cluster;
@@ -46,23 +42,6 @@ Deno.test("the limit of a topic counts a batch as it is sent", async () => {
   assertEquals(await codeOf(cluster.produce("b1", batchOf(0, MIB + 1))), "message_too_large");
   assertEquals(await cluster.deliver(batchOf(0, 2 * MIB, "lz4")), 0);
   assert(await hasValue(cluster, 0, 2 * MIB));
-});
-
-Deno.test("an older client gets an error at a large message", async () => {
-  await using cluster = await start(1, LIMIT);
-  await cluster.deliver(batchOf(0, 2 * MIB));
-  const call = { caller: { level: 2 }, signal: new AbortController().signal } as Call;
-  const request = {
-    ...TARGET,
-    offset: 0,
-    maxBytes: 1,
-    minBytes: 1,
-    maxWaitMs: 0,
-    isolation: "committed",
-  } as const;
-  const fetching = new FetchService(cluster.clock);
-  const fetched = fetchForClient(call, fetching, cluster.partition("b1")!, request);
-  assertEquals(await codeOf(fetched), "message_too_large");
 });
 
 Deno.test("the size limit keeps the newest message although a segment starts within it", async () => {

@@ -5,7 +5,6 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { sleep } from "../../lib/base/time/clock.ts";
-import { FOURTH_LEVEL } from "../../lib/base/stored_levels.ts";
 import { MemoryBudget } from "../../lib/base/load/memory_budget.ts";
 import { DEFAULT_LIMITS } from "../../lib/base/server_limits.ts";
 import { rebalanceMethod } from "../../lib/protocol/mod.ts";
@@ -17,10 +16,10 @@ const KIB = 1024;
 const MIB = 1024 * KIB;
 const RESULT = "r".repeat(1_000);
 
-async function start(budgets, shares, maxLevel?, prepare?) {
+async function start(budgets, shares, prepare?) {
   const brokers = budgets.length;
   const options = { managers: 1, brokers, retentionEveryMs: 500, memory: { budgets, shares } };
-  const cluster = await VirtualCluster.start(1, options, maxLevel, prepare);
+  const cluster = await VirtualCluster.start(1, options, undefined, prepare);
   const { program: { client }, deployment: { brokers: machines } } = cluster;
   const usedBytes = ({ broker }, share) =>
     [...broker.hosting.served()].reduce((sum, one) => sum + (one.tableBytes()[share] ?? 0), 0);
@@ -167,18 +166,6 @@ Deno.test("a restarted broker divides the reading ahead before it has heard from
   assertEquals(windowsOf(await restartWithoutManager(cluster, machine)), new Set([windowBytes]));
 });
 
-Deno.test("below feature level 5, results are omitted at the bound", async () => {
-  const { machines: [machine], usedBytes, findings, runJobs } = await start(
-    [MIB],
-    ["results"],
-    FOURTH_LEVEL,
-  );
-  await runJobs("a", 40);
-  const bytes = usedBytes(machine, "results");
-  assert(bytes > 0 && bytes <= machine.budget.shareBytes("results"), String(bytes));
-  assert((await findings("results_evicted"))[0].includes("memory for results"));
-});
-
 Deno.test("with ample memory, a leader has the limits of its state machine", async () => {
   const { machines: [{ broker }], runJobs } = await start([8 * 1024 * MIB]);
   await runJobs("a", 1);
@@ -290,7 +277,7 @@ Deno.test("a full process refuses new jobs, while running ones finish", async ()
 Deno.test("a full leader lets another replica accept the messages", async () => {
   const { bytes, prepare } = fakeProcesses();
   const budgets = [256 * MIB, 256 * MIB, 256 * MIB];
-  const { cluster, client, machines } = await start(budgets, undefined, undefined, prepare);
+  const { cluster, client, machines } = await start(budgets, undefined, prepare);
   await cluster.settle(client.createTopic("t").then(() => client.enqueue("t", 1)));
   const leader = () => machines.find(({ broker }) => broker.servedReplica("t", 0).replica.isLeader);
   const first = leader();

@@ -5,7 +5,6 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { textOf } from "../../lib/base/encoding/bytes.ts";
-import { SECOND_LEVEL } from "../../lib/base/stored_levels.ts";
 import { topicsOf } from "../../lib/cli/verify/topics.ts";
 import { coordinatorPartitionOf } from "../../lib/client/connection/coordinators.ts";
 import { describeWork, resetWorkTo, resolveDead } from "../../lib/client/jobs/work_groups.ts";
@@ -19,8 +18,8 @@ const DAY_MS = 86_400_000;
 const SEGMENT_BYTES = 65_536;
 const JOB_BYTES = 16_000;
 
-async function queue(seed: number, shape: TopicShape = {}, level?: number): Promise<World> {
-  const world = await World.start(seed, { retentionEveryMs: 500 }, level);
+async function queue(seed: number, shape: TopicShape = {}): Promise<World> {
+  const world = await World.start(seed, { retentionEveryMs: 500 });
   await world.createTopic("jobs", { ...shape, options: { [protocol.UNTIL_DONE]: "true" } });
   return world;
 }
@@ -323,15 +322,4 @@ Deno.test("a topic that is compacted by key after a round keeps one message of e
   });
   await world.cluster.run(5_000);
   assertEquals([...(await world.read("jobs")).values.keys()], before.slice(-1));
-});
-
-Deno.test("below feature level 3 a dead job keeps the later segments", async () => {
-  const world = await queue(13, {}, SECOND_LEVEL);
-  await send(world, [...times(10), "dead", ...times(20)]);
-  await work(world, 31);
-  await world.cluster.until("the first segments are deleted", () => leader(world).startOffset > 0);
-  await world.cluster.run(3_000);
-  const { startOffset, compactedBatches } = leader(world).machine;
-  assert(startOffset <= 10, `the log starts at ${startOffset}`);
-  assert(compactedBatches.isEmpty);
 });

@@ -32,10 +32,6 @@ export class PartitionWorld {
   protected segmentFirst = 1;
   readonly replica = {
     isLeader: true,
-    level: 1,
-    prepareLevel(): number {
-      return this.level;
-    },
     raft: { term: 1 },
     logTimeMs: () => this.applier.timeMs ?? 0,
     time: new ClusterTime({ wallMs: () => this.applier.timeMs ?? 0, monotonicMs: () => 0 }),

@@ -8,12 +8,11 @@ import { VirtualCluster } from "../support/virtual_cluster.ts";
 
 export const NEXT_EPOCH = 10 ** 12;
 
-export async function start(segmentBytes = 16_384, overrides = {}, maxLevel?: number) {
+export async function start(segmentBytes = 16_384, overrides = {}) {
   const options = { managers: 1, brokers: 1, segmentBytes, journalBytes: 0, hasOracles: false };
   const cluster = await VirtualCluster.start(
     1,
     { ...options, retentionEveryMs: 500, ...overrides },
-    maxLevel,
   );
   const { program: { client }, deployment: { brokers: [machine] } } = cluster;
   const producer = client.producer({ lingerMs: 0 });

@@ -16,6 +16,7 @@ import type { Coordinators } from "../../lib/broker/produce/transaction_particip
 import { produce } from "../../lib/broker/produce/producing.ts";
 import type { EndedTransaction } from "../../lib/partition/commands.ts";
 import { rejectsWith } from "../support/refusals.ts";
+import { SERVED_LEVEL } from "../../lib/base/levels.ts";
 import { PartitionWorld } from "./partition_world.ts";
 
 const P = 2 ** 51;
@@ -37,7 +38,7 @@ class Cluster extends PartitionWorld {
   constructor(...open: number[]) {
     super();
     this.open = new Set(open);
-    this.replica.level = this.applier.level = 2;
+    this.applier.level = SERVED_LEVEL;
     this.partition.participant.coordinators = {
       prepare: () => Promise.resolve(),
       verifyPartition: this.takesPart,

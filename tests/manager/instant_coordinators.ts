@@ -4,6 +4,7 @@
  */
 
 import { TrilogError } from "../../lib/base/errors.ts";
+import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
 import { silentLogger } from "../../lib/base/logging/logger.ts";
 import { pack, type Packable, unpack } from "../../lib/base/encoding/msgpack.ts";
 import { ClusterTime } from "../../lib/consensus/multiraft/time/cluster_time.ts";
@@ -101,7 +102,6 @@ export class InstantCoordinators implements CoordinatorAccess {
       machine,
       coordinatorPartition: number,
       epoch: 1,
-      clusterLevel: () => 2,
       term,
       isOver: () => this.coordinatorPartitions.get(number) !== coordinatorPartition,
       logTimeMs: () => fixture.clock.wallMs(),
@@ -115,7 +115,7 @@ export class InstantCoordinators implements CoordinatorAccess {
           index: ++coordinatorPartition.index,
           term,
           timeMs: fixture.clock.wallMs(),
-          level: 2,
+          level: HIGHEST_LEVEL,
         };
         return Promise.resolve({ response: machine.apply(command, context) });
       },

@@ -266,9 +266,8 @@ Deno.test("a deleted topic's replicas get tombstones, which are removed once the
   assertEquals((await managers.status()).tombstones, 0);
 });
 
-Deno.test("attack 10: partitions beyond the cluster's limit are refused, and complete assignments are batched", async () => {
+Deno.test("attack 10: partitions beyond the cluster's limit are refused, and a broker gets only the changes", async () => {
   using managers = await managersWith(3);
-  managers.level = 5;
   const size = limits.topicPartitions;
   const topics = Math.floor(limits.defaultPartitions / size);
   for (let at = 1; at <= topics; at += 1) await managers.createTopic(`t${at}`, undefined, size);
@@ -280,17 +279,7 @@ Deno.test("attack 10: partitions beyond the cluster's limit are refused, and com
   await rejectsWith("too_many_partitions", grow);
   const { assignments } = await managers.heartbeat("b1");
   const known = { assignmentVersion: assignments!.version, maxWaitMs: 30 * second };
-  const updates = managers.call(heartbeatBrokerMethod, heartbeatRequest("b1", known));
-  for (let at = 1; at <= 5; at += 1) await managers.createTopic(`one${at}`);
-  const response = await managers.clock.settle(updates);
-  const added = response.assignments!.replicas.length - assignments!.replicas.length;
-  assertEquals(added, 5, "one answer for all that came within the pause");
-  managers.level = 6;
-  const latest = {
-    ...known,
-    assignmentVersion: response.assignments!.version,
-    acceptsChanges: true,
-  };
+  const latest = { ...known, acceptsChanges: true };
   const changes = managers.call(heartbeatBrokerMethod, heartbeatRequest("b1", latest));
   for (const name of ["first", "second"]) await managers.createTopic(name);
   assertEquals((await managers.clock.settle(changes)).assignments!.changedTopics, [
@@ -367,7 +356,6 @@ Deno.test("a leader that missed a broker's earlier heartbeats requests a full he
 
 Deno.test("topic requests cannot create, alter or delete the internal topic", async () => {
   using managers = await managersWith(3);
-  managers.level = 2;
   const kept = { retentionBytes: 1_000_000, retentionMs: null };
   const named = { requestId: "r", name: COORDINATOR_TOPIC };
   const request = { ...named, ...kept, partitions: 1, settings: unlimited, options: [] };

@@ -18,8 +18,6 @@ export interface Environment {
    * skipped.
    */
   readonly processes?: Runner;
-  /** The names of the commands that the build has. */
-  readonly commands: ReadonlySet<string>;
   /** An empty directory. */
   readonly folder: string;
   readonly freePort: () => number;
@@ -44,13 +42,8 @@ export class Findings {
 
   constructor(private readonly surroundings: Environment) {}
 
-  has(command: string): boolean {
-    return this.surroundings.commands.has(command);
-  }
-
   /** Runs a command that must succeed, and records the keys that it prints. */
   async json(command: string, words: readonly string[], input?: string): Promise<void> {
-    if (!this.has(command)) return;
     const all = [...command.split(" "), "--json", ...words];
     const { code, stdout, stderr } = await this.surroundings.runner.run(all, input);
     if (code !== 0) throw new Error(`trilog ${all.join(" ")} ended with ${code}: ${stderr}`);
@@ -69,8 +62,7 @@ export class Findings {
     end: string,
     words: readonly string[],
     input?: string,
-  ): Promise<ProcessResult | null> {
-    if (!this.has(command)) return null;
+  ): Promise<ProcessResult> {
     const ran = await this.surroundings.runner.run([...command.split(" "), ...words], input);
     this.lines.add(`exit ${command}, ${end}: ${ran.code}`);
     return ran;
@@ -87,7 +79,7 @@ export class Findings {
   /** Works like {@link json} for a command that exits with a nonzero status. */
   async failing(command: string, end: string, words: readonly string[]): Promise<void> {
     const ran = await this.exit(command, end, ["--json", ...words]);
-    if (ran !== null) this.keys(command, ran.stdout);
+    this.keys(command, ran.stdout);
   }
 
   keys(what: string, text: string): void {

@@ -7,7 +7,6 @@ export async function recordJobCommands(
   findings: Findings,
   { runner, folder, freePort }: Environment,
 ): Promise<void> {
-  if (!findings.has("job")) return;
   const listen = `127.0.0.1:${freePort()}`;
   const server = await runner.start(["server", "--listen", listen, "--data", join(folder, "jobs")]);
   const cluster = ["--bootstrap", listen];
@@ -15,9 +14,9 @@ export async function recordJobCommands(
     await findings.eventually("topic create", ["mail", ...cluster]);
     await findings.json("cluster level", cluster);
     await recordJobs(findings, cluster);
-    if (findings.has("job wait")) await recordResults(findings, cluster);
-    if (findings.has("job search")) await recordHistories(findings, cluster);
-    if (findings.has("cluster replicas")) await recordLevel7(findings, cluster);
+    await recordResults(findings, cluster);
+    await recordHistories(findings, cluster);
+    await recordLevel7(findings, cluster);
     await findings.json("cluster open", cluster);
     await recordBackupRoutine(findings, cluster);
     await recordSchedules(findings, cluster);

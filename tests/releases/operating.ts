@@ -148,7 +148,7 @@ async function recordManagers(
 export async function recordSecrets(findings: Findings, { folder }: Environment): Promise<void> {
   const created = await findings.exit("token create", "done", []);
   const token = join(folder, "token");
-  Deno.writeTextFileSync(token, created?.stdout ?? "", { mode: 0o600 });
+  Deno.writeTextFileSync(token, created.stdout, { mode: 0o600 });
   await findings.exit("token client", "done", ["--token-file", token]);
   await findings.json("tls init", [join(folder, "tls"), "localhost"]);
   for (const shell of ["bash", "zsh", "fish"]) {
@@ -167,7 +167,6 @@ export async function recordProcessCommands(
 ): Promise<void> {
   if (own === undefined) return;
   const run = async (command: string, words: readonly string[]) => {
-    if (!findings.has(command)) return;
     const base = ["--base-port", String(freePort() + 100), "--json"];
     const { code, stdout, stderr } = await own.run([...command.split(" "), ...base, ...words]);
     // On a busy machine, `chaos` may report that it was too slow. That report has the same keys.
@@ -177,8 +176,7 @@ export async function recordProcessCommands(
   const html = join(folder, "chaos.html");
   const faults = ["--chaos", "kill", "--duration", "1s"];
   await run("chaos", ["--workload", "register", ...faults, "--html", html]);
-  // Retry, because earlier releases fail if creating the topic takes three seconds.
-  await eventually("a failover", () => run("bench failover", ["--runs", "1"]).then(() => true));
+  await run("bench failover", ["--runs", "1"]);
   const base = String(freePort() + 100);
   const data = join(folder, "up");
   const up = await own.start(["up", "--data", data, "--base-port", base, "--json"]);

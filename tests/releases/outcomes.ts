@@ -19,8 +19,6 @@ import {
   serveQueue,
 } from "./operating.ts";
 import { writeRecord } from "./records.ts";
-import { namesOf } from "./surface.ts";
-import { commandsOf } from "../../tools/harness/checkout_commands.ts";
 
 const NO_ANSWER = 3;
 
@@ -121,7 +119,6 @@ async function recordUsers(
   folder: string,
   cluster: readonly string[],
 ): Promise<void> {
-  if (!findings.has("user")) return;
   const password = join(folder, "password");
   Deno.writeTextFileSync(password, "a long password\n", { mode: 0o600 });
   const added = ["--new-password-file", password, ...cluster];
@@ -260,7 +257,6 @@ if (import.meta.main) {
     const lines = await outcomesOf({
       runner: processes(harness),
       processes: processes(harness),
-      commands: namesOf(await commandsOf(source)),
       folder: harness.temporaryDirectory(),
       freePort: () => next++,
     });

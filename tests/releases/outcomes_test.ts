@@ -1,7 +1,6 @@
 /** The keys of the `--json` output and the exit statuses of the previous release are unchanged. */
 
 import { assert, assertEquals } from "@std/assert";
-import { join } from "@std/path";
 import { temporaryDirectory } from "../support/surroundings.ts";
 import { freePort, withHarness } from "../../tools/harness/harness.ts";
 import { buildCurrent, buildReleased, hasSources, PREVIOUS_COMMIT } from "./builds.ts";
@@ -9,20 +8,17 @@ import { PROCESS_COMMAND_LINE } from "./operating.ts";
 import { outcomesOf, processes } from "./outcomes.ts";
 import { Program } from "./program.ts";
 import { readRecord } from "./records.ts";
-import { namesOf } from "./surface.ts";
-import { commandsOf } from "../../tools/harness/checkout_commands.ts";
 
 /** The upgrade notes list these. */
 const WITHDRAWN = ["json cluster level: obstacle"];
 
-const commands = namesOf(await commandsOf(join(import.meta.dirname!, "..", "..")));
 const runner = await Program.load();
 
 Deno.test("commands print the same keys and exit with the same statuses as in the previous release", async () => {
   const build = await buildCurrent(temporaryDirectory(), "present");
   await withHarness(async (harness) => {
     const folder = harness.temporaryDirectory();
-    const surroundings = { runner, processes: processes(harness), commands, folder, freePort };
+    const surroundings = { runner, processes: processes(harness), folder, freePort };
     const present = new Set(await outcomesOf(surroundings));
     const recorded = readRecord("outcomes");
     assert(recorded.length > 350);
@@ -42,7 +38,7 @@ Deno.test("commands also keep their keys and statuses against servers of the pre
       start: (words) => (isServer(words) ? servers : runner).start(words),
     };
     const folder = harness.temporaryDirectory();
-    const present = new Set(await outcomesOf({ runner: mixed, commands, folder, freePort }));
+    const present = new Set(await outcomesOf({ runner: mixed, folder, freePort }));
     const expected = readRecord("outcomes").filter((line) => !PROCESS_COMMAND_LINE.test(line));
     assertEquals(expected.filter((line) => !present.has(line)), WITHDRAWN);
   }, old);

@@ -320,6 +320,15 @@ function declareLevel2Tests(release: string): void {
     });
   }
 
+  Deno.test(`recover prepares a copy of the running server of ${release}`, async () => {
+    await withStored(release, async (folder) => {
+      await runOk(["recover", join(folder, "server-hard"), "--accept-loss"]);
+      const { asUser } = await startServer(folder, "server-hard");
+      const paid = await eventually("the server", () => asUser(["consume", "paid"]));
+      assertEquals(paid, "first\nsecond\n");
+    });
+  });
+
   Deno.test(`the transactions, jobs, compacted topic and users in a backup of ${release} are restored`, async () => {
     await withStored(release, async (folder, { server }) => {
       const { run, asUser } = await startServer(folder, "new");

@@ -53,12 +53,6 @@ function* commandLines(command: Command, before: string): Generator<string> {
   for (const next of command.subcommands ?? []) yield* commandLines(next, `${path} `);
 }
 
-/** Returns the names of the commands and of their subcommands, such as `topic list`. */
-export function namesOf(commands: readonly Command[]): Set<string> {
-  const lines = commands.flatMap((command) => [...commandLines(command, "")]);
-  return new Set(lines.flatMap((line) => /^command ([a-z -]+)$/.exec(line)?.[1] ?? []));
-}
-
 async function errorLines(source: string): Promise<string[]> {
   const { errorCodes } = await import(`${toFileUrl(join(source, "lib/base/errors.ts"))}`);
   return Object.keys(errorCodes).map((code) => `error ${code}`);

@@ -5,7 +5,6 @@
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../lib/base/errors.ts";
-import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
 import { newCounters } from "../../lib/consensus/net/reports/counters.ts";
 import { clientPolicy } from "../../lib/consensus/net/handshake/handshake.ts";
 import { MappedRpcClient } from "../../lib/consensus/net/addresses/mapped_client.ts";
@@ -13,7 +12,6 @@ import type { Sockets } from "../../lib/consensus/net/socket.ts";
 import { nodeStatusCodec, STATUS_METHOD } from "../../lib/consensus/node/protocol.ts";
 import { raftGroupName } from "../../lib/broker/replicas/replica_manifest.ts";
 import { Client } from "../../lib/client/client.ts";
-import { levelMethod } from "../../lib/manager/cluster_level.ts";
 import { addressHints } from "../../lib/cli/cluster/address_hints.ts";
 import { ClientProcess, readAll } from "../../lib/verify/sim/deployment/clients.ts";
 import { identityFrom, METADATA_GROUP } from "../../lib/verify/sim/deployment/machine.ts";
@@ -38,7 +36,6 @@ async function publish(cluster: VirtualCluster): Promise<void> {
   for (const [at, machine] of cluster.deployment.brokers.entries()) {
     machine.stop("kill");
     machine.publicAddress = OUTER[at];
-    machine.maxLevel = HIGHEST_LEVEL;
     machine.start();
     await cluster.until("it has registered", () => machine.broker?.registering === null);
   }
@@ -174,27 +171,6 @@ Deno.test("Kafka clients inside and outside get different addresses at the same 
   ]));
   assertEquals(outside, Array(4).fill(OUTER));
   assertEquals(inside, Array(4).fill(INNER));
-});
-
-Deno.test("below feature level 3 a broker announces only its own public address, and all of them after the raise", async () => {
-  const cluster = await threeServers({ isUpgraded: true });
-  await publish(cluster);
-  const { sockets } = new Host(cluster);
-  const brokers = async () => (await cluster.settle(kafkaAddresses(sockets, OUTER[0])))[0];
-  assertEquals(await brokers(), [OUTER[0], INNER[1], INNER[2]]);
-  await cluster.settle(
-    cluster.program.client.managers.request(
-      levelMethod,
-      { raise: true, deadlineMs: 5_000 },
-      10_000,
-    ),
-  );
-  const registered = () => [...cluster.deployment.metadata!.brokers.values()];
-  await cluster.until(
-    "all are public",
-    () => registered().every((one) => one.publicAddress !== ""),
-  );
-  assertEquals(await brokers(), OUTER);
 });
 
 /** Starts all machines at other ports; the `--join` of each server names all of them. */

@@ -74,10 +74,10 @@ for (const [seed, [fault, description, endsOf]] of sampled) {
   });
 }
 
-// CI checks this fault among three servers, also at level 4.
+// CI checks this fault among three servers.
 if (IS_FULL_SWEEP) {
-  Deno.test("work continues with a broken link among five servers, at feature level 4", async () => {
-    const world = await HalfBrokenWorld.start(5, LAYOUTS.five, 4);
+  Deno.test("work continues with a broken link among five servers", async () => {
+    const world = await HalfBrokenWorld.start(5, LAYOUTS.five);
     await world.startWork();
     await checkBrokenLink(world, "drops packets", world.managersLeader, followers(world)[3]);
   });
@@ -157,34 +157,5 @@ for (const [layout, name] of [["three", "s1"], ["separate", "b1"], ["separate", 
         assertEquals(server.fitness.metricFamilies()[0].samples, []);
       }
     }
-  });
-}
-
-/** Makes a server behave like one of release 0.5.0, which neither sends nor reads penalties. */
-function downgrade({ server, node }) {
-  for (const process of [server, node.process]) {
-    process.fitness.stop();
-    Object.assign(process.fitness, { report: () => undefined, penaltyOf: () => 0 });
-  }
-}
-
-Deno.test("work continues if the third server runs an earlier release", async () => {
-  const world = await HalfBrokenWorld.start(9, LAYOUTS.three, 4);
-  const [a, b] = [world.managersLeader, followers(world)[0]];
-  downgrade(world.machine(followers(world)[1]));
-  await world.startWork();
-  await checkBrokenLink(world, "drops packets", a, b);
-});
-
-// CI runs the test above, in which the earlier release is on the third server.
-if (IS_FULL_SWEEP) {
-  Deno.test("jobs continue if one end of the link runs an earlier release", async () => {
-    const world = await HalfBrokenWorld.start(10, LAYOUTS.three, 4);
-    const [older, newer] = followers(world);
-    downgrade(world.machine(older));
-    await world.startWork();
-    // The older server keeps its leaderships, so the newer one cannot forward requests to them.
-    world.ignore((activity) => activity.endsWith(`at ${newer}`));
-    await checkBrokenLink(world, "drops packets", older, newer);
   });
 }

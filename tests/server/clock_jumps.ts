@@ -1,13 +1,11 @@
 /**
  * This module searches for data that a forward jump of all clocks ages. A seed chooses the servers,
- * the feature level, the jump, a correction and a disruption. Data of every kind is written before
+ * the jump, a correction and a disruption. Data of every kind is written before
  * the jump, in its first minute and at the end of its first hour. Each item must last for its
  * lifetime, and must then end. Run further seeds with `deno run -A FILE FIRST COUNT`.
  */
 
 import { assert } from "@std/assert";
-import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
-import { BACKDATED_STATE_LEVEL, TIME_STEPS_LEVEL } from "../../lib/base/stored_levels.ts";
 import { Prng } from "../../lib/base/prng.ts";
 import { Client } from "../../lib/client/client.ts";
 import { coordinatorPartitionOf } from "../../lib/client/connection/coordinators.ts";
@@ -35,7 +33,6 @@ const DISRUPTIONS = [
 
 export interface JumpPlan {
   readonly servers: 1 | 3;
-  readonly level: number;
   readonly jumpMs: number;
   /** The time after which the jump is undone, or null if the clocks are right. */
   readonly correctedAfterMs: number | null;
@@ -48,7 +45,6 @@ export function planOf(seed: number): JumpPlan {
   const disruption = DISRUPTIONS[seed % DISRUPTIONS.length];
   return {
     servers: disruption === "one_misses_all" ? 3 : random.pick([1, 3]),
-    level: random.pick([TIME_STEPS_LEVEL, HIGHEST_LEVEL, HIGHEST_LEVEL]),
     jumpMs: random.pick([10 * MINUTE_MS, 8 * HOUR_MS, 8 * HOUR_MS, 9_600 * HOUR_MS]),
     correctedAfterMs: isCorrected ? 20_000 : null,
     disruption: isCorrected && disruption !== "restart_in_minute" ? "none" : disruption,
@@ -56,8 +52,6 @@ export function planOf(seed: number): JumpPlan {
 }
 
 interface Kind {
-  /** The lowest level that protects this kind. */
-  readonly since?: number;
   /** Stores an item that lasts for `LIFETIME_MS`, and returns a test of whether it still does. */
   write(world: JumpWorld, name: string): Promise<() => Promise<boolean> | boolean>;
 }
@@ -85,7 +79,6 @@ const KINDS: Record<string, Kind> = {
     },
   },
   id: {
-    since: BACKDATED_STATE_LEVEL,
     async write({ client }, id) {
       const add = (uniqueForMs) => client.enqueue("ids", "job", { id, uniqueForMs });
       await add(LIFETIME_MS);
@@ -93,7 +86,6 @@ const KINDS: Record<string, Kind> = {
     },
   },
   delayed_id: {
-    since: BACKDATED_STATE_LEVEL,
     async write({ client }, id) {
       const half = LIFETIME_MS / 2;
       await client.enqueue("ids", "job", { id, delayMs: half, uniqueForMs: half });
@@ -126,7 +118,6 @@ const KINDS: Record<string, Kind> = {
   dead_job: { write: async ({ doomed }) => isListed(await doomed.add(""), "dead") },
   backoff: { write: async ({ queue }) => isListed(await queue.add("backoff"), "delayed") },
   sleep: {
-    since: BACKDATED_STATE_LEVEL,
     write: async ({ queue }) => isListed(await queue.add("sleep"), "suspended"),
   },
   sleep_until: { write: async ({ queue }) => isListed(await queue.add("date"), "suspended") },
@@ -244,15 +235,14 @@ class JumpWorld {
   }
 
   async write(moment: typeof MOMENTS[number]): Promise<void> {
-    const { level, jumpMs, correctedAfterMs, servers, disruption } = this.plan;
+    const { jumpMs, correctedAfterMs, servers, disruption } = this.plan;
     // A sleep may count towards the age of older data.
     const isExact = moment !== "before" || correctedAfterMs !== null;
     await this.cluster.settle(Promise.all(
-      Object.entries(KINDS).map(async ([kind, { since = 0, write }]) => {
+      Object.entries(KINDS).map(async ([kind, { write }]) => {
         const name = `${kind}-${moment}`;
         const endMs = this.nowMs + LIFETIME_MS;
-        const isSpared = isExact && (level >= since || correctedAfterMs !== null);
-        const earliestMs = endMs - MINUTE_MS - (isSpared ? 0 : jumpMs);
+        const earliestMs = endMs - MINUTE_MS - (isExact ? 0 : jumpMs);
         // A single server suspends deletions for another hour, and a replica that has caught up may
         // hold a message in one segment with much later entries. A new leader spares groups.
         const mayWait = servers === 1 || disruption === "one_misses_all" ||
@@ -365,14 +355,14 @@ class JumpWorld {
 }
 
 /** Starts servers whose clocks agree with that of the program. */
-export function startServers(seed: number, servers: number, level: number) {
+export function startServers(seed: number, servers: number) {
   const growth = { initialMembers: servers, joinsAtMs: [], secondIsLostAtMs: null };
   const timing = { heartbeatMs: 250, electionTimeoutMs: 1_000, retentionEveryMs: 500 };
   const options = { ...timing, managers: 0, brokers: servers, growth, isUpgraded: false };
   return VirtualCluster.start(
     seed,
     { ...options, groupRetentionMs: LIFETIME_MS },
-    level,
+    undefined,
     ({ deployment, program }) => {
       for (const machine of deployment.machines) {
         machine.jumpClock(program.clock.wallMs() - machine.clock.wallMs());
@@ -382,7 +372,7 @@ export function startServers(seed: number, servers: number, level: number) {
 }
 
 export async function runJump(seed: number, plan: JumpPlan = planOf(seed)): Promise<void> {
-  const cluster = await startServers(seed, plan.servers, plan.level);
+  const cluster = await startServers(seed, plan.servers);
   const world = new JumpWorld(cluster, plan);
   await cluster.settle(world.prepare());
   await world.write("before");

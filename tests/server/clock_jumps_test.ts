@@ -1,18 +1,15 @@
 /** These tests check that a forward jump of all clocks ages nothing that was written after it. */
 
 import { assertEquals } from "@std/assert";
-import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
-import { TIME_STEPS_LEVEL } from "../../lib/base/stored_levels.ts";
 import { HOUR_MS, type JumpPlan, runJump, startServers } from "./clock_jumps.ts";
 
-const SLEEP = { level: HIGHEST_LEVEL, jumpMs: 8 * HOUR_MS, correctedAfterMs: null };
-const MISTAKE = { level: HIGHEST_LEVEL, jumpMs: 400 * 24 * HOUR_MS, correctedAfterMs: 20_000 };
+const SLEEP = { jumpMs: 8 * HOUR_MS, correctedAfterMs: null };
+const MISTAKE = { jumpMs: 400 * 24 * HOUR_MS, correctedAfterMs: 20_000 };
 
 const PLANS: Record<string, JumpPlan> = {
   "a single server sleeps": { ...SLEEP, servers: 1, disruption: "none" },
-  "three servers sleep at a released level, and restart": {
+  "three servers sleep, and restart": {
     ...SLEEP,
-    level: TIME_STEPS_LEVEL,
     servers: 3,
     disruption: "restart_in_hour",
   },
@@ -34,7 +31,7 @@ for (const [name, plan] of Object.entries(PLANS)) {
 
 for (const servers of [1, 3]) {
   Deno.test(`clock jumps: a sleep ends like a delay, however soon ${servers} servers sleep`, async () => {
-    const cluster = await startServers(1, servers, HIGHEST_LEVEL);
+    const cluster = await startServers(1, servers);
     const queue = cluster.program.client.queue("q", { steps: true });
     queue.process((job) => job.data === "sleep" ? job.sleep("nap", HOUR_MS) : null);
     const add = () =>

@@ -1,8 +1,7 @@
 /** These tests count the work that a new queue causes, and check a client that uses many topics. */
 
 import { assert, assertEquals } from "@std/assert";
-import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
-import { FIFTH_LEVEL } from "../../lib/base/stored_levels.ts";
+import { HIGHEST_LEVEL, SERVED_LEVEL } from "../../lib/base/levels.ts";
 import { ClientProcess } from "../../lib/verify/sim/deployment/clients.ts";
 import { rejectsWith } from "../support/refusals.ts";
 import { VirtualCluster } from "../support/virtual_cluster.ts";
@@ -38,7 +37,7 @@ Deno.test("a new queue causes no traffic about the existing ones, and no plans f
   assert(free.length >= 3, JSON.stringify(costs));
 });
 
-for (const level of [FIFTH_LEVEL, HIGHEST_LEVEL]) {
+for (const level of [SERVED_LEVEL, HIGHEST_LEVEL]) {
   Deno.test(`a client with many topics sees the changes of others at level ${level}`, async () => {
     const cluster = await VirtualCluster.start(2, OPTIONS, level);
     const { client } = cluster.program;

@@ -4,8 +4,7 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
-import { FIRST_LEVEL } from "../../lib/base/stored_levels.ts";
+import { HIGHEST_LEVEL, SERVED_LEVEL } from "../../lib/base/levels.ts";
 import { METADATA_GROUP } from "../../lib/verify/sim/deployment/machine.ts";
 import { VirtualCluster } from "../support/virtual_cluster.ts";
 import { serversOptions, startServer } from "./virtual_servers.ts";
@@ -66,5 +65,5 @@ Deno.test("a pause does not use up the hour in which an upgrade can be undone", 
   await cluster.run(10_000);
   await pauseAll(cluster);
   await cluster.run(10_000);
-  assertEquals(deployment.leader(METADATA_GROUP)!.replica.level, FIRST_LEVEL);
+  assertEquals(deployment.leader(METADATA_GROUP)!.replica.level, SERVED_LEVEL);
 });

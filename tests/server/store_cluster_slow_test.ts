@@ -1,15 +1,7 @@
 /** These tests check the cluster's store while servers start, fail and join, on virtual time. */
 
-import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import { utf8 } from "../../lib/base/encoding/bytes.ts";
-import { sleep } from "../../lib/base/time/clock.ts";
-import { TrilogError } from "../../lib/base/errors.ts";
-import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
-import { SECOND_LEVEL } from "../../lib/base/stored_levels.ts";
-import { clusterLevel } from "../../lib/cli/shared/managers_client.ts";
+import { assert, assertEquals } from "@std/assert";
 import type { Replica } from "../../lib/consensus/multiraft/replica.ts";
-import { MIN_ITERATIONS } from "../../lib/consensus/net/handshake/credentials.ts";
-import { verifiersOf } from "../../lib/consensus/net/handshake/scram.ts";
 import * as protocol from "../../lib/protocol/mod.ts";
 import type { BrokerMachine } from "../../lib/verify/sim/deployment/servers.ts";
 import { RawKafkaClient } from "../gateways/kafka/client.ts";
@@ -24,18 +16,6 @@ function storeOn({ running, broker }: BrokerMachine): Replica | undefined {
 
 function leaderOf({ deployment }: VirtualCluster): BrokerMachine {
   return deployment.brokers.find((broker) => storeOn(broker)?.isLeader)!;
-}
-
-/** Asks every few milliseconds, because the level is too low only briefly after the first election. */
-async function firstLevelReported({ client, clock }: VirtualCluster["program"]): Promise<number> {
-  const levels: number[] = [];
-  const calls: Promise<unknown>[] = [];
-  while (levels.length === 0) {
-    calls.push(clusterLevel(client.managers).then((level) => levels.push(level)));
-    await sleep(clock, 5);
-  }
-  await Promise.all(calls);
-  return levels[0];
 }
 
 for (
@@ -54,11 +34,10 @@ for (
           client.kv.set("a", "1").then(({ revision }) => revision > 0),
           client.kv.get("b"),
           client.lock("first", { waitMs: 0 }).then((lock) => lock.release()),
-          firstLevelReported(program),
         ]);
         calls.catch(() => {});
       });
-      assertEquals(await cluster.settle(calls), [true, null, true, HIGHEST_LEVEL]);
+      assertEquals(await cluster.settle(calls), [true, null, true]);
     }
   });
 }
@@ -148,26 +127,4 @@ Deno.test("store: a replica loads a received snapshot over several turns", async
   await cluster.until("the replica has caught up", () => storeOn(lagging)!.appliedIndex >= last);
   assert(turns.size >= 3, `the snapshot was loaded in ${turns.size} turns`);
   assertEquals(machine.checksum!(), leader().machine.checksum!());
-});
-
-Deno.test("store: a cluster of level 2 refuses the store, locks and grants for keys", async () => {
-  const cluster = await VirtualCluster.start(5, serversOptions(1), SECOND_LEVEL);
-  const { client } = cluster.program;
-  const refusal = async (request: Promise<unknown>) => {
-    const startMs = cluster.nowMs;
-    const error = await assertRejects(() => cluster.settle(request), TrilogError);
-    assertEquals([error.code, error.retryable], ["unsupported_version", false]);
-    assertStringIncludes(error.message, "needs feature level 3, but the");
-    assert(cluster.nowMs - startMs < 1_000, "the refusal is quick");
-  };
-  await refusal(client.kv.set("a", "1"));
-  await refusal(client.kv.get("a"));
-  await refusal(client.kv.watch("a").next());
-  await refusal(client.lock("a"));
-  const grant = { right: "produce", topics: "kv:app/*" } as const;
-  const verifiers = verifiersOf("secret", () => utf8("salt".repeat(4)), MIN_ITERATIONS);
-  const user = { requestId: "add", user: "ann", verifiers, grants: [grant] };
-  await refusal(client.managers.request(protocol.addUserMethod, user, 5_000));
-  const change = { requestId: "grant", user: "ann", grant, granted: true };
-  await refusal(client.managers.request(protocol.grantMethod, change, 5_000));
 });

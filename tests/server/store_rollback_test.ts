@@ -4,8 +4,7 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
-import { EIGHTH_LEVEL } from "../../lib/base/stored_levels.ts";
+import { HIGHEST_LEVEL, SERVED_LEVEL } from "../../lib/base/levels.ts";
 import { limits } from "../../lib/base/limits.ts";
 import { rejectsWith } from "../support/refusals.ts";
 import { VirtualCluster } from "../support/virtual_cluster.ts";
@@ -74,7 +73,7 @@ Deno.test("a lock and a watch of a lone server survive its restarts", async () =
   assertEquals(changes.map(({ revision }) => revision), written);
 });
 
-for (const level of [EIGHTH_LEVEL, HIGHEST_LEVEL]) {
+for (const level of [SERVED_LEVEL, HIGHEST_LEVEL]) {
   Deno.test(`a watch of a quiet key passes evicted changes after a clean stop at level ${level}`, async () => {
     const sizes = {
       segmentBytes: 64 * 1024 * 1024,

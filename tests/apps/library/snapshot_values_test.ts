@@ -185,13 +185,6 @@ Deno.test("an item that has exactly the limit's size is accepted", () => {
   }
 });
 
-Deno.test("below level 9, a refusal mentions upgrade() if that would help", () => {
-  const mentionsUpgrade = (item) =>
-    assertThrows(() => adapterWith([item]).snapshot(EIGHTH_LEVEL)).message.includes("upgrade()");
-  const items = [{ size: 1n }, [Buffer.of(1)], Uint8Array.of(1), undefined, new Date(0)];
-  assertEquals(items.map(mentionsUpgrade), [true, true, true, true, false]);
-});
-
 Deno.test("the refusal of bytes suggests base64 for a command, and is unchanged for a result", async () => {
   const members = new VirtualMembers(1, "a", () => new Tasks(), { bootstrap: true });
   const node = await members.start("a");
@@ -244,21 +237,6 @@ Deno.test("members of a new cluster agree after restarts, crashes and lost disks
     assertEquals(new Set(await members.settle(Promise.all(states))).size, 1);
     assertEquals(members.lines.filter((line) => /skipped a snapshot/.test(line)), []);
   }
-});
-
-Deno.test("an older cluster reaches level 9 only through upgrade", async () => {
-  const members = new VirtualMembers(1, "abc", () => new Tasks());
-  for (const name of "abc") await members.start(name, { maxLevel: EIGHTH_LEVEL });
-  for (const name of "abc") {
-    await members.settle(members.running[name].node.read(() => {}));
-    await members.stop(name);
-    await members.start(name);
-  }
-  const { node } = members.running.a;
-  await members.settle(node.propose({ id: 1 }));
-  await failure(members.settle(node.snapshot()), "machine_failed", "is a bigint");
-  await members.settle(node.upgrade());
-  await members.settle(node.snapshot());
 });
 
 Deno.test("simulate accepts the values that a node keeps, and notices a change of them", async () => {

@@ -1,13 +1,9 @@
-/** These tests raise a library's cluster from the feature level of release 0.9.0. */
+/** These tests raise a library's cluster from the feature level of the previous release. */
 
-import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
-import { EIGHTH_LEVEL } from "../../../lib/base/stored_levels.ts";
-import { failure } from "./cluster.ts";
+import { assertEquals, assertStringIncludes } from "@std/assert";
+import { HIGHEST_LEVEL, SERVED_LEVEL } from "../../../lib/base/levels.ts";
 import { VirtualMembers } from "./virtual_members.ts";
-import { addressOf } from "./virtual_options.ts";
 
-/** Below level 9, a snapshot drops an undefined owner, which changes the order of the keys. */
 class Tasks {
   tasks = new Map();
   apply({ id, owner }) {
@@ -32,10 +28,10 @@ async function deploy(members, names) {
   }
 }
 
-/** Returns a cluster in which only c is still limited to level 8. */
+/** Returns a cluster in which only c is still limited to the served level. */
 async function mixedCluster(seed) {
   const members = new VirtualMembers(seed, "abc", () => new Tasks());
-  for (const name of "abc") await members.start(name, { maxLevel: EIGHTH_LEVEL });
+  for (const name of "abc") await members.start(name, { maxLevel: SERVED_LEVEL });
   await members.settle(members.running.a.node.propose({ id: "first", owner: "ann" }));
   await deploy(members, "ab");
   return members;
@@ -53,48 +49,10 @@ for (const leader of "abc") {
     const warnings = () => members.lines.filter((line) => line.includes("upgrade() could not"));
     await members.settle(node.transferLeadership(leader));
     assertEquals(await members.settle(node.upgrade()), 1);
-    assertEquals([warnings().length, levelsOf(node)], [1, [EIGHTH_LEVEL, EIGHTH_LEVEL]]);
-    assertStringIncludes(warnings()[0], "c supports only feature level 8");
+    assertEquals([warnings().length, levelsOf(node)], [1, [SERVED_LEVEL, SERVED_LEVEL]]);
+    assertStringIncludes(warnings()[0], `c supports only feature level ${SERVED_LEVEL}`);
     await deploy(members, "c");
     const levels = await members.settle(node.upgrade().then(() => levelsOf(node)));
     assertEquals([warnings().length, levels], [1, [HIGHEST_LEVEL, HIGHEST_LEVEL]]);
-  });
-}
-
-for (const moment of ["before", "after"]) {
-  Deno.test(`the upgrade notes heal a member that diverges ${moment} upgrade for good`, async () => {
-    const members = await mixedCluster(2);
-    const [a, b] = [members.running.a.node, members.running.b.node];
-    const propose = (id, owner) => members.settle(a.propose({ id, owner }));
-    const snapshots = () => members.settle(Promise.all([a.snapshot(), b.snapshot()]));
-    for (const id of [1, 2, 3]) await propose(id);
-    await snapshots();
-    await deploy(members, "c");
-    if (moment === "after") await members.settle(a.upgrade());
-    await propose(1, "ann");
-    await members.run(10_000);
-    assertEquals(members.running.c.failure?.code, "diverged");
-    members.kill("c");
-    await failure(members.settle(a.upgrade()), "unavailable", "c does not answer");
-
-    await members.settle(a.removeMember("c"));
-    await members.settle(a.upgrade());
-    assertEquals(a.status().featureLevel, HIGHEST_LEVEL);
-    await snapshots();
-    await propose("any", "ann");
-    await snapshots();
-    members.wipe("c");
-    await members.start("c");
-    assertEquals(await members.settle(a.addMember("c", addressOf("c"))), "voter");
-
-    await propose(2, "ann");
-    await deploy(members, "c");
-    await propose(3, "ann");
-    await members.run(10_000);
-    for (const { node } of members.all) {
-      assert(node.status().isRunning);
-      const keys = await members.settle(node.read(({ tasks }) => Object.keys(tasks.get(3))));
-      assertEquals(keys, ["id", "owner", "title"]);
-    }
   });
 }

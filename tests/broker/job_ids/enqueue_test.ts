@@ -1,7 +1,6 @@
 /** These tests check `client.enqueue` and the lookup of job ids, on a virtual cluster. */
 
 import { assertEquals, assertMatch, assertThrows } from "@std/assert";
-import { SECOND_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { encodeJob } from "../../../lib/client/jobs/enqueue.ts";
 import type { EnqueueOptions } from "../../../lib/client/jobs/enqueue_options.ts";
 import { formatJobAddress, parseJobAddress } from "../../../lib/protocol/jobs/job_address.ts";
@@ -127,23 +126,4 @@ Deno.test("enqueue: a delay beyond the retention time is refused until the limit
   assertEquals(await enqueue(59_999), "accepted");
   await alterTopic(world, "mail", { retentionMs: 0 });
   assertEquals(await enqueue(MAX_DELAY_MS), "accepted");
-});
-
-Deno.test("enqueue: at feature level 2, jobs work, and ids and schedules are refused at once", async () => {
-  const world = await World.start(5, {}, SECOND_LEVEL);
-  const { client } = world;
-  await world.createTopic("mail");
-  assertEquals((await world.settle(client.enqueue("mail", 1, { delayMs: 5 }))).address, "mail/0/0");
-  const calls = [
-    () => client.enqueue("mail", 1, { id: "a" }),
-    () => findJobId(client, "mail", "a"),
-    () => client.schedules("mail").set("n", { cron: "@daily" }),
-    () => client.schedules("mail").list(),
-  ];
-  for (const call of calls) {
-    assertMatch(
-      await refusalOf(world, call()),
-      /^unsupported_version: Cannot use (job ids|schedules)/,
-    );
-  }
 });

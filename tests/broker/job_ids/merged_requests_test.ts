@@ -6,33 +6,31 @@ import { mergedRequest } from "../../../lib/client/jobs/job_ids.ts";
 import { appendUniqueMethod } from "../../../lib/protocol/mod.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
-async function clusterAt(level: number) {
-  const cluster = await VirtualCluster.start(1, { managers: 1, brokers: 1 }, level);
+async function start() {
+  const cluster = await VirtualCluster.start(1, { managers: 1, brokers: 1 });
   await cluster.settle(cluster.createTopic("t"));
   return { cluster, client: cluster.program.client };
 }
 
-for (const level of [3, 6, 7]) {
-  Deno.test(`concurrent jobs keep their order and find their duplicates at level ${level}`, async () => {
-    const { cluster, client } = await clusterAt(level);
-    await cluster.settle(client.enqueue("t", "first", { id: "first" }));
-    // The second request has a duplicate, and the third has a single job.
-    const ids = Array.from({ length: 201 }, (_, at) => at === 150 ? "7" : `${at}`);
-    const added = await cluster.settle(
-      Promise.all(ids.map((id) => client.enqueue("t", id, { id }))),
-    );
-    assertEquals(
-      added,
-      ids.map((_, at) => ({
-        address: `t/0/${at === 150 ? 8 : at + Number(at < 150)}`,
-        duplicate: at === 150,
-      })),
-    );
-  });
-}
+Deno.test(`concurrent jobs keep their order and find their duplicates`, async () => {
+  const { cluster, client } = await start();
+  await cluster.settle(client.enqueue("t", "first", { id: "first" }));
+  // The second request has a duplicate, and the third has a single job.
+  const ids = Array.from({ length: 201 }, (_, at) => at === 150 ? "7" : `${at}`);
+  const added = await cluster.settle(
+    Promise.all(ids.map((id) => client.enqueue("t", id, { id }))),
+  );
+  assertEquals(
+    added,
+    ids.map((_, at) => ({
+      address: `t/0/${at === 150 ? 8 : at + Number(at < 150)}`,
+      duplicate: at === 150,
+    })),
+  );
+});
 
 Deno.test("a merged request that is damaged or inconsistent stores nothing", async () => {
-  const { cluster, client } = await clusterAt(7);
+  const { cluster, client } = await start();
   const jobs = ["a", "b"].map((id, identity) => ({ ...encodeJob(id, { id }, 0), identity }));
   const { merged, ...request } = mergedRequest(jobs, 1);
   const codeOf = (changes, batch = request.batch) => {

@@ -5,7 +5,7 @@
 
 import { AssertionError } from "../../../lib/base/assert.ts";
 import { concatBytes, utf8 } from "../../../lib/base/encoding/bytes.ts";
-import { levelOf } from "../../../lib/base/levels.ts";
+import { levelOf, SERVED_LEVEL } from "../../../lib/base/levels.ts";
 import { SyncTimes } from "../../../lib/consensus/storage/disks/timed_disk.ts";
 import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { Prng } from "../../../lib/base/prng.ts";
@@ -17,7 +17,7 @@ import { raftOptions } from "../../../lib/consensus/multiraft/raft_options.ts";
 import type { Replica } from "../../../lib/consensus/multiraft/replica.ts";
 import type { ApplyContext, StateMachine } from "../../../lib/consensus/multiraft/state_machine.ts";
 import type { ReplicaObserver } from "../../../lib/consensus/multiraft/replica_types.ts";
-import { NO_MEMBERS } from "../../../lib/consensus/raft/membership.ts";
+import { NO_MEMBERS, withLevel } from "../../../lib/consensus/raft/membership.ts";
 import { exactClock, SimClock } from "../../../lib/verify/sim/clock.ts";
 import { SimDisk } from "../../../lib/verify/sim/disk/disk.ts";
 import { SimNetwork } from "../../../lib/verify/sim/network/network.ts";
@@ -73,6 +73,7 @@ type HostSettingKeys =
   | "batchesFollower"
   | "hasQuiescentWrites";
 type LogSettingKeys =
+  | "level"
   | "newMachine"
   | "segmentBytes"
   | "compaction"
@@ -100,6 +101,8 @@ export class TestCluster extends VirtualTime {
   observer: ((node: Node) => ReplicaObserver) | undefined;
   segmentBytes = 64 * 1024;
   quiesceAfterMs = 1_000;
+  /** The feature level of the first membership. */
+  level: number = SERVED_LEVEL;
   batchesFollower = false;
   hasQuiescentWrites = false;
   compaction: Compaction = "previous";
@@ -125,7 +128,7 @@ export class TestCluster extends VirtualTime {
     this.network = new SimNetwork(this.scheduler, this.random.fork());
     const ids = Array.from({ length: size }, (_, at) => `n${at + 1}`);
     this.membership = {
-      ...NO_MEMBERS,
+      ...withLevel(NO_MEMBERS, this.level),
       voters: ids,
       nodes: Object.fromEntries(ids.map((id) => [id, { name: id, address: `${id}:1` }])),
     };

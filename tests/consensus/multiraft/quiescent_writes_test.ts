@@ -4,10 +4,8 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { sleep } from "../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { QUIESCENT_READS_LEVEL, QUIESCENT_WRITES_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { FrameKind } from "../../../lib/consensus/multiraft/frames.ts";
 import { MAX_UNANNOUNCED_ENTRIES } from "../../../lib/consensus/multiraft/idle/quiescent_writes.ts";
-import { raiseGroupLevel } from "../../../lib/consensus/multiraft/raise_level.ts";
 import { perfectLink } from "../../../lib/verify/sim/network/network.ts";
 import { before } from "../storage/hooks.ts";
 import { type Node, Register, TestCluster } from "./cluster.ts";
@@ -19,7 +17,7 @@ class CheckedRegister extends Register {
 }
 
 async function quiescentCluster(
-  { level = QUIESCENT_WRITES_LEVEL, groups = ["g"], seed = 1, size = 3 } = {},
+  { groups = ["g"], seed = 1, size = 3 } = {},
 ) {
   const cluster = new TestCluster(size, groups, seed, {
     compaction: "manual",
@@ -28,10 +26,7 @@ async function quiescentCluster(
     quiesceAfterMs: 200,
     newMachine: () => new CheckedRegister(),
   });
-  for (const group of groups) {
-    const leader = cluster.replica(await cluster.elected(group), group);
-    await cluster.settle(raiseGroupLevel(leader, level));
-  }
+  for (const group of groups) await cluster.elected(group);
   await cluster.untilQuiescent();
   const leader = cluster.leader(groups[0])!;
   return { cluster, leader, others: cluster.others(leader) };
@@ -64,13 +59,6 @@ Deno.test("occasional writes wake no replica, and all apply and mark them within
   }
   await cluster.run(5_000);
   assertEquals(hasWoken(), false);
-});
-
-Deno.test("below its feature level, a write wakes all replicas", async () => {
-  const { cluster, leader } = await quiescentCluster({ level: QUIESCENT_WRITES_LEVEL - 1 });
-  await cluster.put(leader, "text");
-  await cluster.run(50);
-  assert(cluster.every(({ quiescent }) => !quiescent));
 });
 
 Deno.test("a busy group wakes, and its entries do not keep the followers quiescent", async () => {
@@ -204,23 +192,21 @@ Deno.test("a trim that a write causes is confirmed and completed on every replic
   }
 });
 
-Deno.test("reads, alone and beside writes, wake their group only below their feature level", async () => {
-  for (const level of [QUIESCENT_READS_LEVEL - 1, QUIESCENT_READS_LEVEL]) {
-    const { cluster, leader } = await quiescentCluster({ level });
-    const [replica, hasWoken] = [cluster.replica(leader), watchWaking(cluster)];
-    for (let at = 0; at < 10; at += 1) {
-      const { commitIndex } = replica.raft;
-      if (at % 2 === 0) void replica.propose(utf8("text"));
-      assertEquals(await cluster.settle(replica.readBarrier()), commitIndex);
-      await cluster.run(at * 60);
-    }
-    await cluster.run(3_000);
-    assertEquals(hasWoken(), level < QUIESCENT_READS_LEVEL);
+Deno.test("reads, alone and beside writes, do not wake their group", async () => {
+  const { cluster, leader } = await quiescentCluster();
+  const [replica, hasWoken] = [cluster.replica(leader), watchWaking(cluster)];
+  for (let at = 0; at < 10; at += 1) {
+    const { commitIndex } = replica.raft;
+    if (at % 2 === 0) void replica.propose(utf8("text"));
+    assertEquals(await cluster.settle(replica.readBarrier()), commitIndex);
+    await cluster.run(at * 60);
   }
+  await cluster.run(3_000);
+  assertEquals(hasWoken(), false);
 });
 
 Deno.test("a quiescent leader repeats a lost round, and confirms no read while it is isolated", async () => {
-  const { cluster, leader } = await quiescentCluster({ level: QUIESCENT_READS_LEVEL });
+  const { cluster, leader } = await quiescentCluster();
   cluster.isolate(leader);
   const read = cluster.replica(leader).readBarrier();
   await cluster.run(40);
@@ -233,7 +219,7 @@ Deno.test("a quiescent leader repeats a lost round, and confirms no read while i
 
 Deno.test("reads see all acknowledged writes although frames are lost and reordered", async () => {
   for (let seed = 1; seed <= 5; seed += 1) {
-    const { cluster } = await quiescentCluster({ seed, level: QUIESCENT_READS_LEVEL });
+    const { cluster } = await quiescentCluster({ seed });
     const faults = { loss: 0.05, replay: 0.1, replayDelayMs: 2_000, reorder: true };
     cluster.network.setOptions({ ...perfectLink, ...faults, delayMs: [1, 40] });
     let [acknowledged, confirmed] = [0, 0];

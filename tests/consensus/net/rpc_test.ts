@@ -3,7 +3,7 @@
 import { assertEquals, assertLess, assertRejects, assertStringIncludes } from "@std/assert";
 import { sentenceOf, TrilogError } from "../../../lib/base/errors.ts";
 import { phrase, sentence } from "../../../lib/base/text/sentence.ts";
-import { serverTooOldError } from "../../../lib/base/levels.ts";
+import { HIGHEST_LEVEL, SERVED_LEVEL, serverTooOldError } from "../../../lib/base/levels.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import type { Packable } from "../../../lib/base/encoding/msgpack.ts";
 import { systemClock } from "../../../lib/base/time/system_clock.ts";
@@ -70,20 +70,25 @@ test("a call is answered by its method with the values it was given", async ({ c
 });
 
 Deno.test("a request is not sent to a server whose feature level does not support it", async () => {
-  for (const [level, outcome] of [[1, "unsupported_version"], [2, "answered"]] as const) {
+  for (
+    const [level, outcome] of [[SERVED_LEVEL, "unsupported_version"], [
+      HIGHEST_LEVEL,
+      "answered",
+    ]] as const
+  ) {
     await using node = new TestNode({ level });
     using client = newClient();
     let asked = 0;
     node.rpc.handle("count", () => ++asked);
     const checkLevel = (level: number) => {
-      if (level < 2) throw serverTooOldError("count", 2, level);
+      if (level < HIGHEST_LEVEL) throw serverTooOldError("count", HIGHEST_LEVEL, level);
     };
     // The first call waits for the connection, and the second finds it open.
     for (const _ of [1, 2]) {
       const call = client.call(node.address, "count", null, { ...SOON, checkLevel });
       assertEquals(await call.then(() => "answered", ({ code }) => code), outcome);
     }
-    assertEquals(asked, level === 1 ? 0 : 2);
+    assertEquals(asked, level === SERVED_LEVEL ? 0 : 2);
   }
 });
 
@@ -422,12 +427,4 @@ Deno.test("a refusal corrects the send times of a connection whose clocks have d
   }
   // The correction does not renew an attempt that a gateway forwards.
   for (const _ of [1, 2]) assertEquals(await codeOf(change(60_000)), "request_expired");
-});
-
-Deno.test("a server below feature level 8 gets no request id and no send time", async () => {
-  await using node = new TestNode({ level: 7 });
-  using client = newClient();
-  node.rpc.handle("change", (_, { received }) => [received.id, received.ageMs]);
-  const attempt = { id: "a", isRetry: true, ageMs: 0 };
-  assertEquals(await client.call(node.address, "change", null, { ...SOON, attempt }), ["", null]);
 });

@@ -2,7 +2,7 @@
 
 import { assertEquals, assertMatch, assertRejects, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
+import { HIGHEST_LEVEL, SERVED_LEVEL } from "../../../lib/base/levels.ts";
 import { eventually } from "../../support/real_time.ts";
 import { Register } from "../multiraft/cluster.ts";
 import { Nodes } from "./nodes.ts";
@@ -10,8 +10,8 @@ import { Nodes } from "./nodes.ts";
 const NAMES = ["k1", "k2", "k3"];
 const raise = { raise: true, deadlineMs: 5_000 };
 
-/** The options of a build that supports only feature level 1. */
-const old = { maxLevel: 1 };
+/** The options of a build that supports only the served level. */
+const old = { maxLevel: SERVED_LEVEL };
 
 async function upgrade(nodes: Nodes, name: string): Promise<void> {
   await nodes.kill(name);
@@ -56,10 +56,14 @@ Deno.test("the feature level waits for the last member, names it, and then rises
   });
   assertMatch(
     refusal.message,
-    /Cannot raise the feature level to \d: k3 supports only feature level 1.* without --max-level/,
+    /Cannot raise the feature level to \d+: k3 supports only feature level \d+.* without --max-level/,
   );
-  assertEquals(replica!.level, 1);
-  assertEquals(nodes.running.get("k1")!.process.directory.level, 1, "the way back is open");
+  assertEquals(replica!.level, SERVED_LEVEL);
+  assertEquals(
+    nodes.running.get("k1")!.process.directory.level,
+    SERVED_LEVEL,
+    "the way back is open",
+  );
   await upgrade(nodes, "k3");
   await nodes.until("the level rises", () => replica!.level === HIGHEST_LEVEL);
   await nodes.put("k3", "b");
@@ -75,6 +79,6 @@ Deno.test("the feature level waits for the last member, names it, and then rises
   const reasons: string[] = [];
   nodes.start("k3", undefined, { ...old, onWaiting: (reason) => reasons.push(reason) });
   const isReported = () =>
-    reasons.some((reason) => reason.includes("supports feature levels up to 1"));
+    reasons.some((reason) => reason.includes(`supports feature levels up to ${SERVED_LEVEL}`));
   await nodes.until("the old build is told why it is not taken in", isReported);
 });

@@ -30,10 +30,10 @@ export class CopiedServer {
   private readonly oldQueues: string[] = [];
   private counter = 0;
 
-  static async start(seed: number, overrides: Partial<DeploymentOptions> = {}, maxLevel?: number) {
+  static async start(seed: number, overrides: Partial<DeploymentOptions> = {}) {
     const server = new CopiedServer();
     const options = { ...serversOptions(1), hasOracles: false, segmentBytes: 16_384, ...overrides };
-    server.cluster = await VirtualCluster.start(seed, options, maxLevel, ({ deployment }) => {
+    server.cluster = await VirtualCluster.start(seed, options, undefined, ({ deployment }) => {
       server.machine = deployment.brokers[0] as ServerMachine;
       server.machine.copySigns = {
         stampOfRunFile: () => server.stamp(),

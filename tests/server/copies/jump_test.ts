@@ -1,13 +1,6 @@
 /** These tests start a simulated lone server on copies of its disk. The slow test has more seeds. */
 
-import {
-  assert,
-  assertEquals,
-  assertRejects,
-  assertStringIncludes,
-  assertThrows,
-} from "@std/assert";
-import { COPY_JUMP_LEVEL } from "../../../lib/base/stored_levels.ts";
+import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { ServedPartition } from "../../../lib/broker/served_partition.ts";
 import { explainSubject } from "../../../lib/monitor/explain/subjects.ts";
 import { rangeOf } from "../../../lib/protocol/mod.ts";
@@ -197,26 +190,6 @@ Deno.test("a lone server whose --join names another server warns, and recover wo
   await server.assertWorks();
 });
 
-Deno.test("below the jump's level, the server warns until recover, and then raises the level", async () => {
-  const server = await CopiedServer.start(1, {}, COPY_JUMP_LEVEL - 1);
-  const { machine, cluster } = server;
-  machine.maxLevel = COPY_JUMP_LEVEL;
-  await startOnMixture(server, isOfTopic(server, "invoices"));
-  assertEquals([server.offsetRange, await findingsOf(server)], [0, ["copy_suspected"]]);
-  await assertRejects(() => server.recover(), Error, "locked");
-  await cluster.settle(machine.stopGracefully());
-  await server.recover();
-  machine.maxLevel = COPY_JUMP_LEVEL - 1;
-  machine.start();
-  assertStringIncludes(server.exits.pop()!.message, "Start it without that flag");
-  machine.maxLevel = COPY_JUMP_LEVEL;
-  machine.start();
-  await server.untilReady();
-  assertEquals(machine.node!.replica!.level, COPY_JUMP_LEVEL);
-  assertEquals(await findingsOf(server), ["started_on_copy"]);
-  await server.assertWorks();
-});
-
 Deno.test("recover salvages a managers' log whose oldest files vanished during the copy", async () => {
   const server = await CopiedServer.start(1, { managerSegmentBytes: 2_048 });
   const files = new Map((await server.momentsUnderLoad(4)).at(-1));
@@ -263,19 +236,4 @@ Deno.test("a server that has jumped grows to three, which continue without it", 
     await cluster.settle(client.queue(name).add("job", { key: "key" }));
   }
   await cluster.settle(client.kv.set("key", "value"));
-});
-
-Deno.test("recover works on the data of every earlier level that allows a lone server", async () => {
-  for (let level = 2; level < COPY_JUMP_LEVEL - 1; level += 1) {
-    const server = await CopiedServer.start(level, {}, level);
-    const { machine, cluster } = server;
-    await cluster.settle(cluster.createTopic("stream"));
-    await cluster.settle(server.newProgram().client.queue("mail").add("old"));
-    machine.stop("kill");
-    await server.recover();
-    machine.maxLevel = COPY_JUMP_LEVEL;
-    machine.start();
-    await server.untilReady();
-    await server.assertWorks();
-  }
 });

@@ -35,8 +35,8 @@ export class DialHandshake {
    * that way has not been tried yet.
    */
   private tryNextPasswordForm = () => false;
-  /** The highest feature level that the other side supports. It is read-only for other classes. */
-  level: number = SERVED_LEVEL;
+  /** The highest feature level that the other side supports. */
+  private level: number = SERVED_LEVEL;
 
   /** `to` is the replica id expected at `address`, or null to accept any. */
   constructor(
