@@ -788,7 +788,7 @@ export class PartitionMachine implements StateMachine {
   }
 
   timeStepCommand(stepMs: number, backdated?: BackdatedEntries): Uint8Array | null {
-    if (backdated === undefined || backdated.level < BACKDATED_STATE_LEVEL) return null;
+    if (backdated === undefined) return null;
     const { fromMs, firstIndex } = backdated;
     return encodeCommand({ kind: "time_step", fromMs, firstIndex, stepMs });
   }

@@ -160,6 +160,7 @@ export class FakeManagers {
   version = 1;
   /** Whether the managers ignore all requests. */
   isUnresponsive = false;
+  createsCoordinators = true;
   users: readonly UserRecord[] = [];
   usersVersion = 1;
   nextGeneration = Infinity;
@@ -219,6 +220,9 @@ export class FakeManagers {
       metadata: knownVersion < this.version ? this.metadata(topics) : null,
     }));
     this.serve(createCoordinatorTopicMethod, () => {
+      if (!this.createsCoordinators) {
+        throw new TrilogError("invalid_argument", "Cannot create: test");
+      }
       const replicas = [...this.registered.keys()];
       for (let partition = 0; partition < COORDINATOR_PARTITIONS; partition += 1) {
         const partitionRef = { topic: COORDINATOR_TOPIC, partition };

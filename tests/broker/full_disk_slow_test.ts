@@ -12,7 +12,10 @@ const CAPACITY_BYTES = 160 * 1024;
 
 /** Starts three brokers with small disks, and the partition `g` on all of them. */
 async function withSmallDisks(): Promise<TestBrokers> {
-  const cluster = await TestBrokers.hosting(3, SEGMENT_BYTES);
+  const cluster = await TestBrokers.start(3, SEGMENT_BYTES);
+  // The coordinator partitions would take most of these disks.
+  cluster.managers.createsCoordinators = false;
+  await cluster.host(...NAMES);
   for (const name of NAMES) cluster.get(name).disk.capacityBytes = CAPACITY_BYTES;
   return cluster;
 }

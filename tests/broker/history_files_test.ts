@@ -131,11 +131,9 @@ Deno.test("a follower and a recovered log get the files of the base, and trims d
 /** Returns a world whose indexes are in memory, as below level 8, and a function that ends that. */
 async function startOld() {
   const world = await startWith();
-  const keepers = await world.cluster.until("all replicas", () => {
-    const partitions = world.cluster.deployment.brokers.map(partitionOn);
-    return partitions.every(Boolean) &&
-      partitions.map(({ replica }) => replica.checkpoints.historyKeeper);
-  });
+  const partitions = () => world.cluster.deployment.brokers.map(partitionOn);
+  await world.cluster.until("all replicas", () => partitions().every(Boolean));
+  const keepers = partitions().map(({ replica }) => replica.checkpoints.historyKeeper);
   const levels = keepers.map(({ options }) => options.level);
   for (const { options } of keepers) options.level = () => HISTORY_FILES_LEVEL - 1;
   await world.sendUneven(50);

@@ -6,9 +6,11 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { SERVED_LEVEL } from "../../lib/base/levels.ts";
+import { SmallDisk } from "../../lib/verify/chaos/small_disk.ts";
 import { COORDINATOR_TOPIC } from "../../lib/protocol/mod.ts";
 import { eventually, freeAddress, withHarness } from "../../tools/harness/harness.ts";
 import { asText, numberedLines, QueueCluster } from "../../tools/harness/queue_cluster.ts";
+import { skipWithoutMount } from "../../tools/harness/skipping.ts";
 import { sweepCases } from "../runner/sweeps.ts";
 import { temporaryDirectory } from "../support/surroundings.ts";
 import { buildReleased, hasSources, LEVEL_1_RELEASE, LEVEL_8_RELEASE, RELEASES } from "./builds.ts";
@@ -208,5 +210,34 @@ Deno.test(
       assertEquals(next, asText(numberedLines(40 + round, 1)));
       assertEquals((await program.stop()).filter((status) => status !== 0), []);
     }
+  }),
+);
+
+Deno.test(
+  "a topic can be deleted although the old data fills its disk",
+  { ignore: !hasSources(LEVEL_8_RELEASE) || skipWithoutMount() },
+  withRelease(LEVEL_8_RELEASE, async (harness, program, present) => {
+    const root = harness.temporaryDirectory();
+    const disk = await SmallDisk.mount(root, "40m");
+    harness.defer(async () => {
+      await program.stop();
+      await disk.unmount();
+    });
+    const address = freeAddress();
+    const args = ["server", "--listen", address, "--data", join(root, "data")];
+    const at = ["--bootstrap", address];
+    const server = harness.start(...args);
+    await server.line("stderr", /registered/);
+    for (const topic of ["t", "kept"]) await harness.runOk(["topic", "create", topic, ...at]);
+    await harness.runOk(["produce", "kept", ...at], "1\n");
+    await harness.runOk(["produce", "t", ...at], `${"x".repeat(1_000)}\n`.repeat(8_000));
+    await server.kill();
+    disk.fill();
+    await program.serve(args);
+    // A start frees a little space.
+    disk.fill();
+    await present(["topic", "delete", "t", ...at]);
+    assertEquals(await present(["consume", "kept", ...at]), "1\n");
+    await present(["produce", "kept", ...at], "2\n");
   }),
 );

@@ -323,6 +323,33 @@ export function importDirection(files: readonly SourceFile[]): string[] {
   );
 }
 
+/** The code that reads stored data, apart from the files that are marked MACHINE. */
+const READS_STORED_DATA = [
+  /\/migrations\//,
+  /^lib\/(consensus\/(storage|embedded)|partition(?!\/replica))\//,
+  // These hold the codecs of levels, memberships, sessions, snapshots and commands.
+  /^lib\/base\/(levels|encoding\/variants)\.ts$/,
+  /^lib\/consensus\/(raft\/(membership|message)|node\/sessions)\.ts$/,
+  /^lib\/(apps\/library\/snapshot_items|coordinator\/jobs\/table\/changes)\.ts$/,
+  /^lib\/protocol\/(cluster\/membership|store_format|users)\.ts$/,
+];
+
+/**
+ * Reports code that asks for a level at which no group serves. Any codec may name such a level as
+ * the first argument of `since`, because that defines a stored or a wire form.
+ */
+export function storedLevelImports(files: readonly SourceFile[]): string[] {
+  const statement = /import \{([^}]*)\} from "[^"]*\/stored_levels\.ts";/;
+  return files.filter(({ path }) => /^(lib|cmd)\//.test(path)).flatMap(({ path, text }) => {
+    const isMachine = /^(\/\*\*\n \*|\/\*\*) MACHINE\b/.test(text);
+    if (isMachine || READS_STORED_DATA.some((place) => place.test(path))) return [];
+    const code = withoutComments(text).replace(statement, "").replace(/\bsince\(\s*\w+/g, "");
+    return (statement.exec(text)?.[1].match(/\w+/g) ?? [])
+      .filter((name) => new RegExp(`\\b${name}\\b`).test(code))
+      .map((name) => `${path} uses ${name}, but every group that serves has that level`);
+  });
+}
+
 /** Returns whether an entry of {@link LAYERS} allows the import of a file. */
 export function isCoveredBy(entry: string, target: string): boolean {
   if (Object.hasOwn(LAYERS, entry)) return target.startsWith("lib/") && libFolder(target) === entry;

@@ -22,6 +22,7 @@ import {
   libFolder,
   libFolders,
   type SourceFile,
+  storedLevelImports,
   withoutProse,
 } from "./imports.ts";
 import { suppressedWithoutReason } from "./discarded_errors.ts";
@@ -52,6 +53,8 @@ const PURE_IMPORTS = [
   "lib/apps/replicated_app/machine.ts",
   "lib/apps/replicated_app/request_memory.ts",
 ];
+
+const STORED_IMPORT = `import { A_LEVEL } from "../base/stored_levels.ts";`;
 
 interface Ban {
   readonly what: string;
@@ -272,6 +275,18 @@ const RULES: readonly {
       "lib/coordinator/x.ts": `import { a } from "../manager/metadata/state.ts";`,
       "lib/base/x.ts": `// import { a } from "../consensus/raft/types.ts";`,
       "tests/base/x_test.ts": `import { a } from "../../lib/base/encoding/bytes.ts";`,
+    },
+  },
+  {
+    description: "only code that reads stored data knows the levels at which no group serves",
+    rule: storedLevelImports,
+    bad: {
+      "lib/broker/x.ts": `${STORED_IMPORT} if (level < A_LEVEL) f(since(A_LEVEL, whole, 0));`,
+    },
+    good: {
+      "lib/broker/x.ts": `${STORED_IMPORT} const field = t.since(A_LEVEL, t.whole, 0);`,
+      "lib/broker/migrations/x.ts": `${STORED_IMPORT} if (level < A_LEVEL) f();`,
+      "lib/broker/y.ts": `/** MACHINE. */ ${STORED_IMPORT} if (level < A_LEVEL) f();`,
     },
   },
   {

@@ -35,8 +35,6 @@ export interface BackdatedEntries {
   readonly fromMs: LogMs;
   /** No earlier entry is backdated. */
   readonly firstIndex: Index;
-  /** The feature level at which the command for the step will be applied. */
-  readonly level: number;
 }
 
 /** The move of some old items of a state from memory into a file. */
@@ -135,8 +133,8 @@ export interface StateMachine {
   checksum?(level?: number): number;
   /**
    * Returns a command that tells the state machine that the timestamps have stepped forward by
-   * `stepMs` although that time has not passed, or null if it needs none. From `TIME_STEPS_LEVEL`
-   * on, the leader appends it before any later entry. `backdated` is absent if the log has had no
+   * `stepMs` although that time has not passed, or null if it needs none. The leader
+   * appends it before any later entry. `backdated` is absent if the log has had no
    * entry since the jump.
    */
   timeStepCommand?(stepMs: number, backdated?: BackdatedEntries): Uint8Array | null;

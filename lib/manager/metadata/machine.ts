@@ -262,7 +262,7 @@ export class MetadataMachine implements StateMachine {
   }
 
   timeStepCommand(stepMs: number, backdated?: BackdatedEntries): Uint8Array | null {
-    if (backdated === undefined || backdated.level < BACKDATED_STATE_LEVEL) return null;
+    if (backdated === undefined) return null;
     return encodeCommand(applyTimeStep, { fromMs: backdated.fromMs, stepMs });
   }
 

@@ -117,8 +117,7 @@ Deno.test("time steps: a partition remembers the producers, requests and pins fr
   const fromMs = applier.timeMs += 1_000;
   for (const id of [2, request]) applier.produce(sentBy(id, 0));
   applier.command({ kind: "pin", backupId: "b", pinMs: 1_000, isRenewal: false });
-  const backdated = { fromMs, firstIndex: 2, level: applier.level };
-  assertEquals(machine.timeStepCommand(STEP_MS, { ...backdated, level: applier.level - 1 }), null);
+  const backdated = { fromMs, firstIndex: 2 };
   applier.timeMs += STEP_MS;
   applier.data(machine.timeStepCommand(STEP_MS, backdated)!);
   applier.command({ kind: "stamp" });
@@ -139,7 +138,7 @@ Deno.test("time steps: the managers recognise the retry of a request from after 
   const fromMs = cluster.timeMs;
   const response = create("first");
   cluster.timeMs += STEP_MS;
-  const backdated = { fromMs, firstIndex: 0, level: cluster.level };
+  const backdated = { fromMs, firstIndex: 0 };
   cluster.apply(cluster.machine.timeStepCommand(STEP_MS, backdated)!);
   create("second");
   assertEquals(create("first"), response);
