@@ -28,17 +28,8 @@ interface FlagBase {
    * have no completions.
    */
   readonly completion?: Completion;
-  /** The flag's name in earlier releases. That name is still accepted, but it is not documented. */
-  readonly former?: FormerFlag;
   /** A flag of similar commands that this one lacks. The error about that flag suggests this one. */
   readonly insteadOf?: string;
-}
-
-interface FormerFlag {
-  /** The old name, in camelCase. */
-  readonly name: string;
-  /** Maps each value that was renamed from its old spelling to its current one. */
-  readonly words?: Readonly<Record<string, string>>;
 }
 
 /**

@@ -177,10 +177,7 @@ function splitWords(
     }
     const equals = word.indexOf("=");
     const typedName = word.slice(2, equals < 0 ? undefined : equals);
-    const renamedFlag = Object.keys(declared).find((declaredName) =>
-      formerName(declared[declaredName]) === typedName
-    );
-    const name = word.startsWith("--") ? byName.get(typedName) ?? renamedFlag : undefined;
+    const name = word.startsWith("--") ? byName.get(typedName) : undefined;
     if (name === undefined) {
       const isArgument = trailingArgs.length > 0 || (allowsDashes && !word.startsWith("--"));
       if (!isArgument) throw unknownFlag(word, declared, args.length < required);
@@ -199,14 +196,9 @@ function splitWords(
     if (value === undefined || value === "") {
       throw usageError(`Cannot use --${typedName}: it needs a value`);
     }
-    if (name === renamedFlag) value = declared[name].former?.words?.[value] ?? value;
     flags.push(`--${name}=${value}`);
   }
   return { flags, args, trailingArgs };
-}
-
-function formerName({ former: renamedFlag }: Flag): string | undefined {
-  return renamedFlag === undefined ? undefined : flagName(renamedFlag.name);
 }
 
 function unknownFlag(

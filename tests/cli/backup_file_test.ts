@@ -2,6 +2,7 @@
 
 import { assertEquals, assertThrows } from "@std/assert";
 import { dirname } from "@std/path";
+import { SERVED_LEVEL } from "../../lib/base/levels.ts";
 import { crc32 } from "node:zlib";
 import { readSummary } from "../../lib/cli/backup/restore_summary.ts";
 import {
@@ -48,16 +49,16 @@ Deno.test("an abandoned backup leaves no file behind", () => {
   assertEquals(siblingFiles(path), ["a.backup"]);
 });
 
-Deno.test("a backup records the feature level that it needs, and older builds can read one without new parts", () => {
+Deno.test("a backup needs only the served level while no part has a newer field", () => {
   const path = temporaryFile("a.backup");
   const group = { kind: "work_group", group: "g", settings: DEFAULT_WORK_SETTINGS };
   const options = [{ name: "segment.bytes", value: "1" }];
-  for (const [level, part] of [[1, topic], [2, { ...topic, options }], [2, group]]) {
+  for (const part of [topic, { ...topic, options }, group]) {
     write(path, true, part as Part, end);
-    assertEquals(levelOfBackup(path), level);
+    assertEquals(levelOfBackup(path), SERVED_LEVEL);
     assertEquals([...readBackup(path)], [part, end]);
     const [length] = new Uint32Array(Deno.readFileSync(path).slice(12, 16).buffer);
-    if (level === 1) assertEquals(length, pack(["topic", "t", 1, 0, 0]).length);
+    if (part === topic) assertEquals(length, pack(["topic", "t", 1, 0, 0]).length);
   }
 });
 

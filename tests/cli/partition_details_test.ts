@@ -11,14 +11,14 @@ const ROWS = [0, 1, 2].map((partition) => ({
   endOffset: 5,
 }));
 
-/** Returns a client of brokers without compaction, at which the first partitions have no leader. */
+/** Returns a client for which the first partitions have no leader. */
 function clientWith(leaderlessCount: number) {
   return {
     offset: (_topic: string, partition: number, at: string) =>
       partition < leaderlessCount
         ? Promise.reject(new TrilogError("unavailable", "Cannot read t: it has no leader"))
         : Promise.resolve(at === "latest" ? 9 : 0),
-    partitionRequest: () => Promise.reject(new TrilogError("unsupported_version", "Cannot do it")),
+    partitionRequest: () => Promise.resolve({ last: null }),
   };
 }
 

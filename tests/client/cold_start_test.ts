@@ -5,7 +5,7 @@
 
 import { assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../lib/base/errors.ts";
-import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
+import { HIGHEST_LEVEL, SERVED_LEVEL } from "../../lib/base/levels.ts";
 import { Client } from "../../lib/client/client.ts";
 import type { ClientOptions } from "../../lib/client/client_options.ts";
 import type { Sockets } from "../../lib/consensus/net/socket.ts";
@@ -47,7 +47,9 @@ const FIRST_ADDS: Record<string, (client: Client) => Promise<unknown>> = {
 };
 
 // The longer round trips let the first request's timeout of a second pass during the handshake.
-for (const [level, roundTripMs] of [[8, 150], [HIGHEST_LEVEL, 290], [HIGHEST_LEVEL, 400]]) {
+for (
+  const [level, roundTripMs] of [[SERVED_LEVEL, 150], [HIGHEST_LEVEL, 290], [HIGHEST_LEVEL, 400]]
+) {
   Deno.test(`a new client stores its first job in six round trips of ${roundTripMs} ms (level ${level})`, async () => {
     const { cluster, near, options, roundTrips } = await start(level, roundTripMs);
     for (const [name, add] of Object.entries(FIRST_ADDS)) {

@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { utf8 } from "../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
-import { THIRD_LEVEL } from "../../lib/base/stored_levels.ts";
+import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
 import { Prng } from "../../lib/base/prng.ts";
 import { storeCommands } from "../../lib/protocol/store_format.ts";
 import { VirtualClock } from "../support/virtual_time.ts";
@@ -31,7 +31,7 @@ class BusyStore extends MemoryStore {
     const command = value === null
       ? storeCommands.pack({ op: "delete", ...fields })
       : storeCommands.pack({ op: "set", ...fields, value, ttlMs });
-    this.machine.apply(command, { index: 1, term: 1, timeMs: 0, level: THIRD_LEVEL });
+    this.machine.apply(command, { index: 1, term: 1, timeMs: 0, level: HIGHEST_LEVEL });
     if (value === null) this.keys.delete(name);
     else this.keys.set(name, `${name} ${this.machine.revision} ${value.length} ${ttlMs}`);
     this.states.set(this.machine.revision, [...this.keys.values()].sort());

@@ -5,8 +5,8 @@ import { sleep } from "../../lib/base/time/clock.ts";
 import { ClientProcess } from "../../lib/verify/sim/deployment/clients.ts";
 import { VirtualCluster } from "../support/virtual_cluster.ts";
 
-async function idleQueue(maxLevel = undefined) {
-  const cluster = await VirtualCluster.start(1, { brokers: 3, managers: 1 }, maxLevel);
+async function idleQueue() {
+  const cluster = await VirtualCluster.start(1, { brokers: 3, managers: 1 });
   const { client } = cluster.program;
   const queue = client.queue("mail");
   const handled = [];
@@ -20,20 +20,18 @@ async function idleQueue(maxLevel = undefined) {
   return { cluster, client, queue, handled, runJob };
 }
 
-Deno.test("from level 8, an occasional job and its result wake no partition", async () => {
-  for (const level of [7, 8]) {
-    const { cluster, runJob } = await idleQueue(level);
-    const replicas = cluster.deployment.runningBrokers.flatMap((
-      { hosting },
-    ) => [...hosting.served()]).map(({ replica }) => replica);
-    const before = replicas.map(({ awakeSinceMs }) => awakeSinceMs);
-    assert(replicas.every(({ quiescent }) => quiescent));
-    for (let job = 0; job < 5; job += 1) {
-      await runJob();
-      await cluster.run(1_500);
-    }
-    assertEquals(replicas.some(({ awakeSinceMs }, at) => awakeSinceMs !== before[at]), level < 8);
+Deno.test("an occasional job and its result wake no partition", async () => {
+  const { cluster, runJob } = await idleQueue();
+  const replicas = cluster.deployment.runningBrokers.flatMap((
+    { hosting },
+  ) => [...hosting.served()]).map(({ replica }) => replica);
+  const before = replicas.map(({ awakeSinceMs }) => awakeSinceMs);
+  assert(replicas.every(({ quiescent }) => quiescent));
+  for (let job = 0; job < 5; job += 1) {
+    await runJob();
+    await cluster.run(1_500);
   }
+  assertEquals(replicas.some(({ awakeSinceMs }, at) => awakeSinceMs !== before[at]), false);
 });
 
 Deno.test("only an add that depends on the metadata waits for its refresh, and none overtakes it", async () => {

@@ -22,8 +22,8 @@ const SILENCES = {
   },
 };
 
-async function start(seed, brokers = 3, maxLevel = undefined) {
-  const cluster = await VirtualCluster.start(seed, { brokers, managers: 1 }, maxLevel);
+async function start(seed, brokers = 3) {
+  const cluster = await VirtualCluster.start(seed, { brokers, managers: 1 });
   const program = new ClientProcess(cluster.deployment, "worker", cluster.random.fork());
   const { client } = program;
   const calls = [];
@@ -80,17 +80,6 @@ Deno.test("an idle worker asks its witnesses less than twice a minute, and a sto
   await cluster.settle(worker.stop());
   await cluster.run(1_000);
   assertEquals(calls.filter(({ isPending }) => isPending), []);
-});
-
-Deno.test("a worker asks each server of an earlier release once a minute at most", async () => {
-  const { cluster, calls, runJob } = await start(2, 3, 7);
-  await cluster.run(50_000);
-  assertEquals(await runJob(), "x");
-  const asked = calls.filter(({ method }) => method === silentServersMethod.name);
-  assertEquals(
-    asked.map(({ address }) => address).sort(),
-    cluster.deployment.brokers.map(({ address }) => address).sort(),
-  );
 });
 
 Deno.test("the first call after a gateway has forgotten the idle connections takes under 2 s", async () => {

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../lib/base/errors.ts";
-import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
+import { HIGHEST_LEVEL, SERVED_LEVEL } from "../../lib/base/levels.ts";
 import { Client } from "../../lib/client/client.ts";
 import type { ClientOptions } from "../../lib/client/client_options.ts";
 import { identityFrom } from "../../lib/verify/sim/deployment/machine.ts";
@@ -35,7 +35,7 @@ function assertSentOnce({ bytes }: { bytes: number }, payloadBytes: number): voi
   assert(bytes >= payloadBytes && bytes < 1.2 * payloadBytes, `${bytes} bytes were sent`);
 }
 
-for (const level of [HIGHEST_LEVEL, 8]) {
+for (const level of [HIGHEST_LEVEL, SERVED_LEVEL]) {
   Deno.test(`a job, a message and a value of 1 MB are each sent once (level ${level})`, async () => {
     const { cluster, link, client, slowDown } = await start(level);
     const queue = client.queue<string>("reports");

@@ -117,27 +117,25 @@ Deno.test("a change of a topic is refused only if no part of it has taken effect
   })());
 });
 
-for (const [maxLevel, outcome] of [[7, "outcome_unknown"], [8, true]]) {
-  Deno.test(`at level ${maxLevel}, the deletion of a group whose response is lost does not report it as missing`, async () => {
-    const cluster = await VirtualCluster.start(1, { managers: 1 }, maxLevel);
-    const { client } = cluster.program;
-    const askLeader = client.askLeader.bind(client);
-    let losses = 0;
-    client.askLeader = async (...request) => {
-      const response = await askLeader(...request);
-      if (request[1].name !== "groups.delete_work" || losses === 0) return response;
-      losses -= 1;
-      throw new TrilogError("connection_closed", "Cannot send: it was reset");
-    };
-    await cluster.settle((async () => {
-      const [queue, group] = [client.queue("mail"), client.jobs("mail")];
-      await queue.add(1);
-      losses = 1;
-      assertEquals(await queue.delete(), true);
-      await queue.add(2);
-      losses = 1;
-      assertEquals(await group.delete().catch(({ code }) => code), outcome);
-      assertEquals(await group.delete(), false);
-    })());
-  });
-}
+Deno.test("the deletion of a group whose response is lost does not report it as missing", async () => {
+  const cluster = await VirtualCluster.start(1, { managers: 1 });
+  const { client } = cluster.program;
+  const askLeader = client.askLeader.bind(client);
+  let losses = 0;
+  client.askLeader = async (...request) => {
+    const response = await askLeader(...request);
+    if (request[1].name !== "groups.delete_work" || losses === 0) return response;
+    losses -= 1;
+    throw new TrilogError("connection_closed", "Cannot send: it was reset");
+  };
+  await cluster.settle((async () => {
+    const [queue, group] = [client.queue("mail"), client.jobs("mail")];
+    await queue.add(1);
+    losses = 1;
+    assertEquals(await queue.delete(), true);
+    await queue.add(2);
+    losses = 1;
+    assertEquals(await group.delete().catch(({ code }) => code), true);
+    assertEquals(await group.delete(), false);
+  })());
+});

@@ -1,38 +1,34 @@
-/** These tests check a server's copy of the topics, with current and with earlier managers. */
+/** These tests check a server's copy of the topics. */
 
 import { assertEquals } from "@std/assert";
 import { sleep } from "../../lib/base/time/clock.ts";
-import { FOURTH_LEVEL } from "../../lib/base/stored_levels.ts";
 import { TopicDirectory } from "../../lib/client/connection/topic_directory.ts";
 import { createCoordinatorTopicMethod } from "../../lib/protocol/mod.ts";
 import { VirtualCluster } from "../support/virtual_cluster.ts";
 import { VirtualClock } from "../support/virtual_time.ts";
 
-for (const [release, withinMs] of [["current", 200], ["earlier", 1_200]] as const) {
-  Deno.test(`the directory follows ${release} managers without a lookup`, async () => {
-    const maxLevel = release === "earlier" ? FOURTH_LEVEL : undefined;
-    const cluster = await VirtualCluster.start(1, { managers: 1, brokers: 1 }, maxLevel);
-    const { clock, client } = cluster.program;
-    const directory = cluster.deployment.brokers[0].broker!.topics;
-    const seenAfter = async (change: Promise<unknown>) => {
-      await change;
-      await sleep(clock, withinMs);
-      return directory.current!.byName.get("t");
-    };
-    await cluster.settle((async () => {
-      // The SQS API would present the internal topic as a queue.
-      await client.managers.request(createCoordinatorTopicMethod, { topics: [] }, 10_000);
-      assertEquals([...(await directory.including("t")).byName.keys()], []);
-      const first = await seenAfter(client.createTopic("t", { untilDone: true }));
-      assertEquals(first!.options, [{ name: "trilog.until.done", value: "true" }]);
-      const altered = await seenAfter(client.alterTopic("t", { retentionMs: 60_000 }));
-      assertEquals([altered!.id, altered!.retentionMs], [first!.id, 60_000]);
-      assertEquals(await seenAfter(client.deleteTopic("t")), undefined);
-      await sleep(clock, 12_000);
-      assertEquals(directory.overdueMs, 0);
-    })());
-  });
-}
+Deno.test("the directory follows the managers without a lookup", async () => {
+  const cluster = await VirtualCluster.start(1, { managers: 1, brokers: 1 });
+  const { clock, client } = cluster.program;
+  const directory = cluster.deployment.brokers[0].broker!.topics;
+  const seenAfter = async (change: Promise<unknown>) => {
+    await change;
+    await sleep(clock, 200);
+    return directory.current!.byName.get("t");
+  };
+  await cluster.settle((async () => {
+    // The SQS API would present the internal topic as a queue.
+    await client.managers.request(createCoordinatorTopicMethod, { topics: [] }, 10_000);
+    assertEquals([...(await directory.including("t")).byName.keys()], []);
+    const first = await seenAfter(client.createTopic("t", { untilDone: true }));
+    assertEquals(first!.options, [{ name: "trilog.until.done", value: "true" }]);
+    const altered = await seenAfter(client.alterTopic("t", { retentionMs: 60_000 }));
+    assertEquals([altered!.id, altered!.retentionMs], [first!.id, 60_000]);
+    assertEquals(await seenAfter(client.deleteTopic("t")), undefined);
+    await sleep(clock, 12_000);
+    assertEquals(directory.overdueMs, 0);
+  })());
+});
 
 Deno.test("a delayed response does not replace a newer version", async () => {
   const clock = new VirtualClock();

@@ -287,7 +287,7 @@ function declareProgramTests(release: string): void {
       const sums = (all: Answers["messages"]) =>
         Object.values(all).map(([, , checksum]) => checksum);
       assertEquals(sums(found), sums(messages));
-      const consume = ["consume", "orders", "--on-out-of-range", "error", "--max", "3"];
+      const consume = ["consume", "orders", "--max", "3"];
       assertEquals((await runOk([...consume, ...cluster])).split("\n").length, 4);
     });
   });

@@ -3,7 +3,6 @@
 import { assertEquals, assertMatch, assertStringIncludes, assertThrows } from "@std/assert";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { type Command, defineCommand } from "../../lib/terminal/command.ts";
-import { commandHelp } from "../../lib/terminal/help.ts";
 import { parseCommand, resolveCommand } from "../../lib/terminal/parse.ts";
 import { throwsWith } from "../support/refusals.ts";
 
@@ -31,7 +30,6 @@ const everyFlag = defineCommand({
       choices: ["fail", "latest"],
       default: "fail",
       help: "what then",
-      former: { name: "onOutOfRange", words: { error: "fail" } },
     },
   },
   positionals: { topic: { help: "which topic" }, brokerId: { help: "which", optional: true } },
@@ -293,18 +291,6 @@ Deno.test("subcommands are found by name, and an unknown one gets a suggestion",
     message([]),
     "Cannot run trilog topic: a subcommand is required; expected one of create, list",
   );
-});
-
-Deno.test("a flag's name from an earlier release is accepted, but not shown", () => {
-  assertEquals(parse(["t", "--on-out-of-range", "error"]).flags.onBehind, "fail");
-  assertEquals(parse(["t", "--on-out-of-range=latest"]).flags.onBehind, "latest");
-  const twice = refusal(["t", "--on-out-of-range", "error", "--on-behind", "fail"]);
-  assertEquals(twice, "Cannot use --on-behind: it is given twice");
-  assertEquals(
-    refusal(["t", "--on-behind", "error"]).split(";")[0],
-    'Cannot use --on-behind "error": expected fail, latest',
-  );
-  assertEquals(commandHelp(everyFlag, ["every"]).includes("out-of-range"), false);
 });
 
 Deno.test("a command that needs no -- takes its flags from among the words", () => {

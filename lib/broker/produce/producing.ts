@@ -15,23 +15,15 @@ import {
 } from "../../protocol/batch/batch_header.ts";
 import type { Principal } from "../../consensus/net/handshake/credentials.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
-import {
-  recordsAsStored,
-  validateBatch,
-  validateStored,
-} from "../../protocol/batch/batch_reader.ts";
+import { recordsAsStored, validateBatch } from "../../protocol/batch/batch_reader.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/method.ts";
-import type { advanceMethod, produceMethod, restoreMethod } from "../../protocol/mod.ts";
+import type { produceMethod } from "../../protocol/mod.ts";
 import { encodeCommand, produceResponse } from "../../partition/commands.ts";
 import type { BatchTicket } from "./batch_tickets.ts";
 import { isTooLarge, type LargeBatchRule } from "./large_batches.ts";
 import { MissingKeysError } from "./missing_keys.ts";
 import { entriesOfLarge } from "../../partition/pieces.ts";
-import {
-  type PartitionHandler,
-  proposeBoundsCommand,
-  type ServedPartition,
-} from "../served_partition.ts";
+import type { ServedPartition } from "../served_partition.ts";
 import { type RerunCopier, rerunCopierFor } from "./rerun_copies.ts";
 import type { Writer } from "../../protocol/cluster/disk_writers.ts";
 import { writerOf } from "../space/dead_letter_space.ts";
@@ -225,22 +217,6 @@ function copierOfQueue(partition: ServedPartition, sender: Principal | null): Re
     ? rerunCopierFor(partition, sender)
     : null;
 }
-
-/** Skips offsets, so that the next message gets the requested offset. */
-export const advance: PartitionHandler<typeof advanceMethod> = async (partition, { offset }) => {
-  partition.requireLeader("advance");
-  partition.requireOpen("advance");
-  return await proposeBoundsCommand(partition, { kind: "advance", offset });
-};
-
-/** Appends a batch from a backup with its original offsets. */
-export const restore: PartitionHandler<typeof restoreMethod> = async (partition, { batch }) => {
-  partition.requireLeader("restore");
-  partition.requireOpen("restore");
-  validateStored(batch);
-  partition.requireSpace("restore", batch.length, "transit");
-  return await proposeBoundsCommand(partition, { kind: "restore", batch });
-};
 
 /**
  * Copies a batch if it is a small view of a large network buffer. The log's cache would otherwise

@@ -139,11 +139,3 @@ export const planSalvageMethod = readMethod("broker.plan_salvage", partitionFiel
   droppedEntries: t.whole,
 });
 export type SalvageResponse = ResponseOf<typeof planSalvageMethod>;
-
-/** Sets the offset of the next message, for a partition that is being restored from a backup. */
-export const advanceMethod = method(
-  "broker.advance",
-  fencedBy("the position of its data"),
-  { ...partitionFields, offset: t.whole },
-  { endOffset: t.whole },
-);

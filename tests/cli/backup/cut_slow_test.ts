@@ -9,7 +9,6 @@ import { deleteBefore } from "../../../lib/broker/retention/retention.ts";
 import { coordinatorPartitionOf } from "../../../lib/client/connection/coordinators.ts";
 import * as protocol from "../../../lib/protocol/mod.ts";
 import { dequeueMethod } from "../../../lib/protocol/registrations/broker_methods.ts";
-import { levelOfBackup, readBackup } from "../../../lib/cli/backup/backup_file.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 import {
   beforeRequests,
@@ -218,10 +217,6 @@ Deno.test("deleted messages do not return, and a group beyond the end is clamped
   const producer = world.client.producer({ lingerMs: 50, compression: "gzip" });
   await world.settle(Promise.all([..."abcdef"].map((value) => producer.send("t", { value }))));
   await world.commit("ahead", "t", 99, "remark");
-  // A partition can delete part of a batch only at feature level 2, which it adopts at a later
-  // commit.
-  await world.cluster.run(3_000);
-  await world.commit("ahead", "t", 99, "remark");
   await world.settle(deleteBefore(world.leaderOf("t")!.served, 4));
   const backup = world.startBackup();
   assertEquals(await world.settle(backup.done), { topics: 1, messages: 2 });
@@ -229,20 +224,6 @@ Deno.test("deleted messages do not return, and a group beyond the end is clamped
   const restored = await World.restored(backup.file);
   assertEquals(await restored.read("t"), { startOffset: 4, values: new Map([[4, "e"], [5, "f"]]) });
   assertEquals(await restored.committed("ahead", "t"), { offset: 6, metadata: "remark" });
-
-  const earlier = await world.backUp({ maxLevel: 2 });
-  assertEquals([levelOfBackup(backup.file), levelOfBackup(earlier) < 3], [3, true]);
-  assertEquals([...readBackup(earlier)].filter(({ kind }) => kind === "position").length, 1);
-});
-
-Deno.test("a backup has the offsets that a partition of level 1 still stores itself", async () => {
-  const world = await World.start(14);
-  await world.createTopic("t");
-  await world.produce("t", "a", "b");
-  await world.commit("readers", "t", 1);
-  assert(world.leaderOf("t")!.served.machine.unmigratedOffsetTables !== null);
-  const restored = await World.restored(await world.backUp());
-  assertEquals((await restored.committed("readers", "t")).offset, 1);
 });
 
 Deno.test("a backup without data warns that it holds no messages", async () => {
@@ -259,32 +240,4 @@ Deno.test("a file that could not be restored is not renamed to its final name", 
   backup.writer.add = (part) => add(part.kind === "topic" ? { ...part, partitions: 5_000 } : part);
   await rejectsWith("invalid_argument", () => world.settle(backup.done), "5,000 partitions");
   assertEquals(existsSync(backup.file), false);
-});
-
-Deno.test("below level 3 a backup waits for an open transaction, and restores at both levels", async () => {
-  const world = await World.start(13, {}, 2);
-  await world.createTopic("out");
-  await world.createTopic("table", { options: EAGER_COMPACTION });
-  await world.produce("table", "a=1", "b=1", "c=1");
-  const { end, done } = await openTransaction(world, "out");
-  await world.produce("out", "behind");
-  let isFirst = true;
-  const backup = world.startBackup({
-    // The backup pauses once it has read the end offsets of `out`, while compaction removes b=1.
-    onBatch: ({ process }) => void (isFirst && process.pause(), isFirst = false),
-  });
-  await world.cluster.run(5_000);
-  assertStringIncludes(backup.warnings.join(), "waiting for an open transaction in out/0");
-  end.resolve();
-  await world.settle(done);
-  await world.cluster.until("the backup copies", () => !isFirst);
-  await world.produce("table", "b=2");
-  await world.cluster.run(5_000);
-  backup.process.resume();
-  await world.settle(backup.done);
-  for (const level of [2, 3]) {
-    const restored = await World.restored(backup.file, level);
-    assertEquals(await restored.values("out"), ["open", "behind", "open too"]);
-    assertEquals(tableOf(await restored.values("table")), { a: "1", b: "2", c: "1" });
-  }
 });

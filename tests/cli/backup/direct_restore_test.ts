@@ -3,7 +3,6 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { concatBytes } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { EIGHTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { encodePart, type Part, readBackup } from "../../../lib/cli/backup/backup_file.ts";
 import { BackupInput, readBeginning, readStream } from "../../../lib/cli/backup/backup_stream.ts";
 import {
@@ -154,7 +153,7 @@ Deno.test("a stream changes nothing if the cluster has its first topic", async (
   assertEquals([await closedTopics(world), await world.values("t")], [[], []]);
 });
 
-Deno.test("messages that expired during the backup are taken back, or the restore is abandoned", async () => {
+Deno.test("messages that expired during the backup are taken back", async () => {
   const parts = [topicPart("t"), ...BATCHES.toSpliced(2, 2), partitionPart("t", 4, 6)];
   const file = backupFile(...parts);
   const bytes = Deno.readFileSync(file);
@@ -168,11 +167,6 @@ Deno.test("messages that expired during the backup are taken back, or the restor
   await rejectsWith("corrupt", () => restoreStream(world, bytes.subarray(0, -60), { sizes }));
   await world.restore(file);
   assertEquals(await contentOf(world, "t"), expected);
-
-  const earlier = await World.start(1, ONE_SERVER, EIGHTH_LEVEL);
-  const restore = () => restoreStream(earlier, bytes, { sizes });
-  await rejectsWith("unsupported_version", restore, "Restore without --direct");
-  assertEquals(await closedTopics(earlier), []);
 });
 
 Deno.test("the check of a stream keeps no batch, whatever the size of its chunks", async () => {

@@ -87,24 +87,22 @@ Deno.test("a restore draws among 100 ranges above all known ones, until none is 
   assertEquals(chain.at(-2), protocol.LAST_RANGE);
 });
 
-Deno.test("a resumed restore keeps its range at level 5, and moves on if another restore has finished", async () => {
-  for (const level of [5, 6]) {
-    const world = await World.start(3, { ...ONE_SERVER, newLevel: level }, level);
-    await add(world, "mail");
-    const file = await world.backUp();
-    await world.burn();
-    await world.interruptRestore(file, "groups.restore_jobs");
-    const before = world.leaderOf("mail").served.machine.endOffset;
-    await world.restore(backupFile(topicPart("other")));
-    await world.restore(file);
-    assert(before > 1e12);
-    assertEquals(
-      await add(world, "mail"),
-      `mail/0/${level === 5 ? before : rangeOf(world) * 1e12 + 1}`,
-    );
-    const { ready, unscanned } = await world.settle(world.client.queue("mail").counts());
-    assertEquals(ready + unscanned, 2);
-  }
+Deno.test("a resumed restore moves to another range if another restore has finished", async () => {
+  const world = await World.start(3, ONE_SERVER);
+  await add(world, "mail");
+  const file = await world.backUp();
+  await world.burn();
+  await world.interruptRestore(file, "groups.restore_jobs");
+  const before = world.leaderOf("mail").served.machine.endOffset;
+  await world.restore(backupFile(topicPart("other")));
+  await world.restore(file);
+  assert(before > 1e12);
+  assertEquals(
+    await add(world, "mail"),
+    `mail/0/${rangeOf(world) * 1e12 + 1}`,
+  );
+  const { ready, unscanned } = await world.settle(world.client.queue("mail").counts());
+  assertEquals(ready + unscanned, 2);
 });
 
 Deno.test("the ids below the cut survive an interrupted restore, and expire at their dates", async () => {
@@ -135,7 +133,6 @@ Deno.test("the ids below the cut survive an interrupted restore, and expire at t
     methods.indexOf("broker.backup_ids") > methods.lastIndexOf("transactions.resume_commits"),
     "no commit waits for the ids",
   );
-  assertMatch((await world.warningsOfBackup({ maxLevel: 5 })).join(), /job ids are omitted/);
   await world.burn();
   for (const method of ["broker.restore_ids", "groups.restore_jobs"]) {
     await world.interruptRestore(backup.file, method);

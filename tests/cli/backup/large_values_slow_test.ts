@@ -3,9 +3,8 @@
 import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { concatBytes } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { EIGHTH_LEVEL, LARGE_VALUES_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { backUp } from "../../../lib/cli/backup/backup.ts";
-import { levelOfBackup, readBackup } from "../../../lib/cli/backup/backup_file.ts";
+import { readBackup } from "../../../lib/cli/backup/backup_file.ts";
 import { BackupInput } from "../../../lib/cli/backup/backup_stream.ts";
 import { DirectStream } from "../../../lib/cli/backup/direct_stream.ts";
 import { checkRestorable, checkSummary } from "../../../lib/cli/backup/restore_plan.ts";
@@ -50,21 +49,9 @@ function restorer(world: World, failingPiece = Infinity) {
   return { program, pieces };
 }
 
-/** Takes a backup whose requests for views seem to come from the command of 0.9.0. */
-function backUpAsOlderRelease(world: World): Promise<string> {
-  const { methods } = leaderOf(world, "agents").server.broker.process.rpc;
-  const [name, level] = ["groups.read_steps_view", EIGHTH_LEVEL];
-  const served = methods.get(name);
-  const handler = (params, call) =>
-    served.handler(params, Object.assign(call, { caller: { ...call.caller, level } }));
-  methods.set(name, { ...served, handler });
-  return world.backUp().finally(() => methods.set(name, served));
-}
-
 Deno.test("a restored agent continues with its large values, which retention keeps", async () => {
   const { world } = await worldWithAgent();
   const file = await world.backUp();
-  assertEquals(levelOfBackup(file), LARGE_VALUES_LEVEL);
   assert(!valueLeaderOf(world, "agents").served.machine.backups.isPinned);
   const restored = await emptyWorld();
   assertEquals(await restored.restore(file), []);
@@ -210,20 +197,6 @@ Deno.test("a restore skips the values of a job that it has restored as finished"
   const { program, pieces } = restorer(restored);
   await restored.restore(writtenFile(parts), {}, program);
   assertEquals([pieces.length, valueLeaderOf(restored, "agents")], [1, undefined]);
-});
-
-Deno.test("older formats and commands are refused only while a job has a large value", async () => {
-  const { world, agents } = await worldWithAgent(ONE_SERVER, [MIB]);
-  await world.settle(agents.park("b", [10]));
-  await failure(
-    world.backUp({ maxLevel: EIGHTH_LEVEL }),
-    "unsupported_version",
-    "group agents for feature level 8: the large values of its jobs need feature level 9",
-  );
-  await failure(backUpAsOlderRelease(world), "invalid_argument", "has large values");
-  await world.settle(agents.finish("a"));
-  await backUpAsOlderRelease(world);
-  assertEquals(levelOfBackup(await world.backUp()), EIGHTH_LEVEL);
 });
 
 Deno.test("a file whose values do not match its records, or exceed a limit, is refused", async () => {

@@ -4,7 +4,7 @@ import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { concatBytes } from "../../../lib/base/encoding/bytes.ts";
 import { sleep } from "../../../lib/base/time/clock.ts";
 import { backUp } from "../../../lib/cli/backup/backup.ts";
-import { levelOfBackup, readBackup } from "../../../lib/cli/backup/backup_file.ts";
+import { readBackup } from "../../../lib/cli/backup/backup_file.ts";
 import { DirectStream } from "../../../lib/cli/backup/direct_stream.ts";
 import { checkRestorable } from "../../../lib/cli/backup/restore_plan.ts";
 import { retentionWarnings } from "../../../lib/cli/backup/restore_retention.ts";
@@ -13,6 +13,7 @@ import { PartitionMachine } from "../../../lib/partition/machine.ts";
 import { storeOffsetMethod } from "../../../lib/protocol/mod.ts";
 import { EAGER_COMPACTION, ONE_SERVER, World } from "../../support/backup_world.ts";
 import { rejectsWith } from "../../support/refusals.ts";
+import { writtenFile } from "./files.ts";
 import { temporaryFile } from "../../support/surroundings.ts";
 import { FakeTerminal } from "../../terminal/fake_terminal.ts";
 
@@ -136,8 +137,8 @@ Deno.test("ages pause in a closed topic, spare jobs, and follow the last run of 
   await world.settle(world.client.jobs("senders").configure({ topics: ["mail"] }));
   await world.commit("readers", "logs", 0);
   await world.cluster.run(RETENTION_MS - 12_000);
-  const [file, older] = [await world.backUp(), await world.backUp({ maxLevel: 7 })];
-  assert(levelOfBackup(older) <= 7);
+  const file = await world.backUp();
+  const older = writtenFile([...readBackup(file)].filter(({ kind }) => kind !== "ages"));
   const reasons = (file) =>
     retentionWarnings(readSummary(file)).map((text) => text.split("because ")[1]);
   assertEquals(reasons(file), ["--keep-ages is not given", "jobs never keep their ages"]);

@@ -4,14 +4,11 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { toTrilogError, TrilogError } from "../../../lib/base/errors.ts";
+import { toTrilogError } from "../../../lib/base/errors.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { type Part, readBackup } from "../../../lib/cli/backup/backup_file.ts";
-import { restoreDirectly } from "../../../lib/cli/backup/compat/restore_direct.ts";
-import { checkRestorable } from "../../../lib/cli/backup/restore_plan.ts";
 import { abandonKeys, abandonRestore } from "../../../lib/cli/backup/restore_resumable.ts";
 import { restoreIdOfFile } from "../../../lib/cli/backup/restore_summary.ts";
-import { clusterLevel } from "../../../lib/cli/shared/managers_client.ts";
 import { MIN_ITERATIONS } from "../../../lib/consensus/net/handshake/credentials.ts";
 import { verifiersOf } from "../../../lib/consensus/net/handshake/scram.ts";
 import { recordsOf } from "../../../lib/protocol/batch/batch_reader.ts";
@@ -33,15 +30,9 @@ const PLAIN: readonly Part[] = [
   files.partitionPart("t", 2, 4),
   { kind: "position", group: "readers", topic: "t", partition: 0, offset: 3, metadata: null },
 ];
-const COMPACTED: readonly Part[] = [
-  { ...files.topicPart("c"), options: [{ name: "cleanup.policy", value: "compact" }] },
-  files.batchPart("c", 2, "a"),
-  files.partitionPart("c", 0, 5),
-];
 const JOBS = [files.workGroupPart("workers"), files.jobsPart("workers", "t", 2, [])];
 
 interface Scenario {
-  readonly level?: number;
   file(): string | Promise<string>;
   prepare?(world: World, file: string): Promise<void>;
   run?(world: World, file: string, program: Program): Promise<unknown>;
@@ -78,12 +69,6 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
     file: backupOfQueue,
     run: (world, file, program) => world.restore(file, { only: ["mail"] }, program),
   },
-  "a restore at feature level 2": {
-    level: 2,
-    file: () => files.backupFile(...PLAIN, ...COMPACTED, ...JOBS),
-    run: (world, file, { client }) =>
-      world.settle(restoreDirectly(client, checkRestorable(file), 2, { add() {} })),
-  },
   "a restore that meets a group with members": {
     file: () => files.backupFile(...PLAIN),
     prepare: (world) => world.createTopic("other").then(() => joinReaders(world, "other")),
@@ -119,13 +104,13 @@ async function contentOf(world: World): Promise<unknown[]> {
 
 /** Runs a scenario, and loses the attempts that `isLost` selects. */
 async function outcomeOf(
-  { level, prepare, run }: Scenario,
+  { prepare, run }: Scenario,
   file: string,
   seed: number,
   random: Prng,
   isLost: (method: string) => boolean,
 ) {
-  const world = await World.start(seed, ONE_SERVER, level);
+  const world = await World.start(seed, ONE_SERVER);
   await prepare?.(world, file);
   const program = world.newProgram(protocol.RESTORE_CLIENT_NAME);
   loseAttempts(
@@ -174,16 +159,4 @@ Deno.test("a restore that its own users lock out after a lost response says what
   world.logIn("root");
   await world.restore(file);
   assertEquals(await world.values("t"), ["a", "b"]);
-});
-
-Deno.test("a cluster without feature levels is recognised after a lost attempt", async () => {
-  const world = await World.start(1, ONE_SERVER);
-  const program = world.newProgram();
-  program.client.rpc.call = () =>
-    Promise.reject(
-      new TrilogError("unknown_method", "Cannot call it: no such method", { answered: true }),
-    );
-  let attempts = 0;
-  loseAttempts(program, () => attempts++ === 0 ? "request" : null);
-  assertEquals(await world.settle(clusterLevel(program.client.managers)), 1);
 });

@@ -2,10 +2,7 @@
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
-import { levelOfBackup } from "../../../lib/cli/backup/backup_file.ts";
 import { levelText } from "../../../lib/cli/cluster/level.ts";
-import { omissionsOf } from "../../../lib/coordinator/service/backup_service.ts";
-import { DEFAULT_WORK_SETTINGS } from "../../../lib/coordinator/jobs/work_rules.ts";
 import { restoreJobsMethod } from "../../../lib/protocol/mod.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 import { beforeRequests, World } from "../../support/backup_world.ts";
@@ -17,33 +14,6 @@ async function worldWithQueue(): Promise<World> {
   await world.produce("q", "1", "2");
   return world;
 }
-
-Deno.test("a backup fails if its file would need a level above --max-level", async () => {
-  const world = await World.start(1);
-  await world.createTopic("mail");
-  await world.settle(world.client.jobs("senders").configure({ topics: ["mail"] }));
-  const backUpFor = (maxLevel: number) => () => world.backUp({ maxLevel });
-  await rejectsWith("unsupported_version", backUpFor(1), "group senders for feature level 1");
-  await world.settle(world.client.createTopic("big", { maxMessageBytes: 4_000_000 }));
-  await rejectsWith("unsupported_version", backUpFor(2), "topic big for feature level 2");
-  assertEquals(levelOfBackup(await backUpFor(3)()), 3);
-});
-
-Deno.test("a backup that steps keep above --max-level names their queue, and works once they are gone", async () => {
-  for (const [maxLevel, options] of [[7, {}], [8, { refuseLate: true }]]) {
-    const world = await World.start(1);
-    const queue = world.client.workflow("orders", { version: 1, history: false });
-    const job = await world.settle(queue.add(null));
-    const wait = (job) => job.waitFor("paid", { timeoutMs: 3_600_000, ...options });
-    const worker = queue.process(wait, { stopOnSignal: false });
-    while ((await world.settle(job.status())).state !== "suspended");
-    await world.settle(worker.stop());
-    const subject = `jobs of group orders for feature level ${maxLevel}`;
-    await rejectsWith("unsupported_version", () => world.backUp({ maxLevel }), subject);
-    await world.settle(queue.cancel(job.address));
-    await world.backUp({ maxLevel });
-  }
-});
 
 Deno.test("a stalled run of a restore does not rewind offsets after another run has finished", async () => {
   const source = await worldWithQueue();
@@ -86,27 +56,6 @@ Deno.test("a restore into an empty cluster warns of no setting that is an object
   const { restore, done } = world.startRestore(await source.backUp());
   await world.settle(done);
   assertEquals(restore.warnings, []);
-});
-
-Deno.test("one request of a backup by an earlier release is reported with what it omits", () => {
-  const perKey = { concurrency: 1, rate: null };
-  const machine = {
-    group: (name: string) => ({
-      settings: { ...DEFAULT_WORK_SETTINGS, ...name === "fair" && { perKey } },
-    }),
-    results: { of: (group: string) => group === "kept" ? {} : undefined },
-    sharePartitionsOf: () => [{ number: 1 }, { number: 2 }],
-  };
-  const omits = ({ level = 3, number = 2, ...changes }) => {
-    const request = { group: "kept", from: 0, limit: 10, ...changes };
-    return omissionsOf({ machine }, request, { number }, { caller: { level } });
-  };
-  const others = [{ level: 4 }, { number: 1 }, { group: "plain" }, { from: 1 }, { limit: 1 }];
-  assertEquals([omits({}), others.flatMap(omits)], [["results"], []]);
-  assertEquals([4, 5].map((level) => omits({ group: "fair", level })), [
-    ["the setting perKey"],
-    [],
-  ]);
 });
 
 Deno.test("cluster level names --max-level if that flag may hold the level back", () => {

@@ -1,24 +1,15 @@
-/** This test checks backups of a topic that was created before its name was reserved. */
+/** A backup of an early release may have a topic whose name Kafka reserves. */
 
 import { assertEquals } from "@std/assert";
-import { rejectsWith } from "../../support/refusals.ts";
 import { World } from "../../support/backup_world.ts";
+import { rejectsWith } from "../../support/refusals.ts";
+import { backupFile, batchPart, partitionPart, topicPart } from "./files.ts";
 
-Deno.test("a topic with a reserved name is restored at levels 2 and 3, and stays usable", async () => {
+Deno.test("a topic with a reserved name is restored, and stays usable", async () => {
   const name = "__consumer_offsets";
-  const source = await World.start(1, {}, 2);
-  await source.createTopic(name);
-  await source.produce(name, "a", "b");
-  const file = await source.backUp();
-  for (const level of [2, 3]) {
-    const restored = await World.restored(file, level);
-    await restored.produce(name, "c");
-    assertEquals(await restored.values(name), ["a", "b", "c"]);
-    if (level < 3) continue;
-    await rejectsWith(
-      "invalid_topic",
-      () => restored.createTopic("__transaction_state"),
-      "reserved",
-    );
-  }
+  const file = backupFile(topicPart(name), batchPart(name, 0, "a", "b"), partitionPart(name, 0, 2));
+  const restored = await World.restored(file);
+  await restored.produce(name, "c");
+  assertEquals(await restored.values(name), ["a", "b", "c"]);
+  await rejectsWith("invalid_topic", () => restored.createTopic("__transaction_state"), "reserved");
 });

@@ -186,9 +186,4 @@ Deno.test("110,000 delayed jobs in a file of an earlier release are restored and
   const pages = [...readBackup(await world.backUp())].filter((part) => "jobs" in part);
   assert(pages.every((page) => page.jobs.length <= protocol.PAGE_SPANS));
   assertEquals(JSON.stringify(pages.flatMap((page) => page.jobs)), JSON.stringify(jobs));
-  await rejectsWith(
-    "unsupported_version",
-    () => World.restored(file, 2),
-    "needs feature level 3, but the cluster is at level 2",
-  );
 });

@@ -1,7 +1,7 @@
 /** This test follows what a cluster knows of its routine backups, also across a restore. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { levelOfBackup, readBackup } from "../../../lib/cli/backup/backup_file.ts";
+import { readBackup } from "../../../lib/cli/backup/backup_file.ts";
 import { readContacts, readStatus } from "../../../lib/monitor/explain/collect_evidence.ts";
 import { evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
 import { explainSubject } from "../../../lib/monitor/explain/subjects.ts";
@@ -56,7 +56,6 @@ Deno.test("only a confirmed backup counts as stored, and a restore brings the ro
   assertEquals(copy.state.backupRoutine, metadata.state.backupRoutine);
   assertEquals(copy.state.backupRoutine.everyMs, EVERY_MS);
 
-  assert(levelOfBackup(await world.backUp({ maxLevel: 4 })) <= 4);
   await change(world, protocol.setBackupRoutineMethod, { everyMs: null });
   assertEquals([await routineOf(world), await complaintOf(world)], [null, ""]);
 

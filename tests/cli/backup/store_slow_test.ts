@@ -2,7 +2,6 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { sleep } from "../../../lib/base/time/clock.ts";
-import { levelOfBackup, readBackup } from "../../../lib/cli/backup/backup_file.ts";
 import { checkRestorable, RESTORE_LIMITS } from "../../../lib/cli/backup/restore_plan.ts";
 import { abandonKeys, ResumableRestore } from "../../../lib/cli/backup/restore_resumable.ts";
 import { restoreIdOfFile } from "../../../lib/cli/backup/restore_summary.ts";
@@ -73,9 +72,6 @@ for (const losesLeader of [false, true]) {
     assertEquals(Object.keys(others), ["b", "c", "d"]);
     const revisionIn = async (one: World) => (await one.settle(one.client.kv.get("c")))!.revision;
     assertEquals(await revisionIn(restored), await revisionIn(world));
-    assertEquals(await world.warningsOfBackup({ maxLevel: 2 }), [
-      "the backup omits 5 keys, because keys need feature level 3",
-    ]);
   });
 }
 
@@ -181,7 +177,6 @@ Deno.test("restored keys stay closed until the restored users protect them", asy
       user: { name, verifiers, grants: [{ right: "admin", topics }], createdAtMs: 0 },
     }) as const;
   const users = [user("root", "*"), user("app", "kv:a")];
-  assertEquals(levelOfBackup(backupFile(...users)), 3);
   const entries = [keyEntry("a")];
   const file = backupFile(...keysParts(1, entries), ...users);
   // These are the steps of a run that dies just before it adds the users.
@@ -197,10 +192,4 @@ Deno.test("restored keys stay closed until the restored users protect them", asy
   world.logIn("app");
   assertEquals((await read("a"))!.text(), "a");
   await rejectsWith("not_authorized", () => read("b"));
-  world.logIn("root");
-  const older = await world.backUp({ maxLevel: 2 });
-  const grants = [...readBackup(older)].flatMap((part) =>
-    part.kind === "user" ? part.user.grants : []
-  );
-  assertEquals([levelOfBackup(older), grants], [1, [{ right: "admin", topics: "*" }]]);
 });

@@ -1,7 +1,6 @@
 /** These tests set, change and remove the settings `perKey`, `debounce` and `history`. */
 
 import { assertEquals, assertRejects, assertStringIncludes, assertThrows } from "@std/assert";
-import { FOURTH_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { featureOptionsOf } from "../../../lib/cli/group/feature_flags.ts";
 import { settingsLines } from "../../../lib/cli/group/work_view.ts";
 import { MIN_ITERATIONS } from "../../../lib/consensus/net/handshake/credentials.ts";
@@ -179,10 +178,6 @@ Deno.test("a backup restores the settings, or says that it omits them", async ()
     assertEquals(await featuresOf(restored, group), await featuresOf(world, group));
   }
   assertEquals(await topicsOf(restored), await topicsOf(world));
-  const warnings = (await world.warningsOfBackup({ maxLevel: FOURTH_LEVEL })).join();
-  for (const name of ["perKey", "debounce", "history"]) {
-    assertStringIncludes(warnings, `the setting ${name} of group`);
-  }
 });
 
 Deno.test("a flag of trilog group set changes only its part of a setting", async () => {

@@ -4,17 +4,15 @@ import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { processes } from "../../../tools/harness/harness.ts";
 import { KvCluster } from "../../../tools/harness/kv_cluster.ts";
 
-for (const level of [2, 3]) {
-  processes.test(`a recovered store skips revisions only from level 3 on (level ${level})`, async (harness) => {
-    const cluster = await KvCluster.start(harness, 1, ["--max-level", String(level)]);
-    assertEquals((await cluster.sendOk(["k1"], "set", "a", "1")).revision, 1);
-    await cluster.kill("k1");
-    const startMs = Date.now();
-    const printed = await harness.runOk(["recover", cluster.node("k1").data, "--accept-loss"]);
-    assertStringIncludes(printed, level === 3 ? "tokens are void" : "will be used again");
-    await cluster.restart("k1");
-    assertEquals((await cluster.eventually(["k1"], "get", "a")).revision, 1);
-    const { revision } = await cluster.sendOk(["k1"], "set", "b", "2");
-    assert(level === 3 ? revision > startMs * 1_000 : revision === 2, `revision ${revision}`);
-  });
-}
+processes.test("a recovered store skips revisions", async (harness) => {
+  const cluster = await KvCluster.start(harness, 1);
+  assertEquals((await cluster.sendOk(["k1"], "set", "a", "1")).revision, 1);
+  await cluster.kill("k1");
+  const startMs = Date.now();
+  const printed = await harness.runOk(["recover", cluster.node("k1").data, "--accept-loss"]);
+  assertStringIncludes(printed, "tokens are void");
+  await cluster.restart("k1");
+  assertEquals((await cluster.eventually(["k1"], "get", "a")).revision, 1);
+  const { revision } = await cluster.sendOk(["k1"], "set", "b", "2");
+  assert(revision > startMs * 1_000, `revision ${revision}`);
+});

@@ -134,13 +134,6 @@ processes.test("settings of topics and work groups are restored, and a cluster a
     return true;
   });
   assertStringIncludes((await work(copy, 1, "cat")).stdout, "later");
-
-  const first = ["--max-level", "1"];
-  const shape = { managers: 1, brokers: 1, brokerFlags: first, managerFlags: first };
-  const low = await QueueCluster.started(harness, shape);
-  const refused = await low.run(["cluster", "restore", file]);
-  assertFails(refused, 1, "its content needs feature level 3, but the cluster is at level 1");
-  assertEquals(await low.runOk(["topic", "list"]), "");
 });
 
 processes.test("clients of a lost cluster exit with an error, and its backup is checked and restored", async (harness) => {

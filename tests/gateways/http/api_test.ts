@@ -5,7 +5,6 @@
 
 import { assert, assertAlmostEquals, assertEquals, assertStringIncludes } from "@std/assert";
 import { ClientClosedError, type ErrorCode, TrilogError } from "../../../lib/base/errors.ts";
-import { FIRST_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import type { Declaration } from "../../../lib/gateways/http/schema/declaration.ts";
 import { REFERENCE, type RouteName, ROUTES } from "../../../lib/gateways/http/schema/reference.ts";
@@ -219,7 +218,7 @@ Deno.test("a broker is drained, returned to service and removed by name", async 
   await three.topic("t");
   await three.assertFails(404, "no_such_broker", "POST /brokers/drain", { broker: "b9" });
   await three.assertFails(503, "not_enough_brokers", "POST /brokers/drain", { broker: "b1" });
-  const api = await Api.start({ cluster: { brokers: 4 }, level: FIRST_LEVEL });
+  const api = await Api.start({ cluster: { brokers: 4 } });
   await api.topic("t");
   assert((await api.done("POST /brokers/drain", { broker: "b1" })).message.includes("b1"));
   assert(api.metadata.draining.has("b1"));
@@ -227,7 +226,7 @@ Deno.test("a broker is drained, returned to service and removed by name", async 
   await api.done("POST /brokers/drain?cancel", { broker: "b1" });
   assert(!api.metadata.draining.has("b1"));
   assertEquals((await three.refused("POST /brokers/remove", { broker: "b1" }))[0] >= 400, true);
-  const unused = await Api.start({ cluster: { brokers: 4 }, level: FIRST_LEVEL });
+  const unused = await Api.start({ cluster: { brokers: 4 } });
   await unused.done("POST /brokers/remove", { broker: "b4" });
   assertEquals(unused.metadata.brokers.has("b4"), false);
 });

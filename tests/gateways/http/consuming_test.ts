@@ -1,19 +1,15 @@
 /** These tests check the HTTP routes of consumers, including retries and concurrent requests. */
 
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
-import { FIRST_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { Prng } from "../../../lib/base/prng.ts";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { deleteBefore } from "../../../lib/broker/retention/retention.ts";
 import { batchWith } from "../../protocol/batch/support.ts";
 import { Api } from "./api_fixture.ts";
 
-/**
- * Creates a topic with a producer, a consumer, and messages named by partition and number. At the
- * first feature level, the partitions themselves store the offsets of consumers.
- */
+/** Creates a topic with a producer, a consumer, and messages named by partition and number. */
 async function filled(partitions: number, each: number) {
-  const api = await Api.start({ level: FIRST_LEVEL, cluster: { brokers: 3 } });
+  const api = await Api.start({ cluster: { brokers: 3 } });
   await api.topic("t", partitions);
   const producer = await api.producer("t");
   for (let partition = 0; partition < partitions; partition += 1) {

@@ -282,16 +282,3 @@ test("an identity must be complete, and may list 10,000 jobs", {}, async (world,
     assertEquals(await world.refusal(TAKE, fields), "400 invalid_argument");
   }
 });
-
-Deno.test("below feature level 5, an identity and a crash report are refused without effect", () =>
-  RestWorld.run({ level: 4 }, async (world) => {
-    await world.ok(SEND, { text: "one" });
-    const { code, message } = await new Worker(world).ask();
-    assertEquals(code, "unsupported_version");
-    assertMatch(message, /needs feature level 5/);
-    const jobs = await world.take();
-    assertEquals(attemptsOf(jobs), ["one 1"]);
-    const report = await world.ask(`POST ${WORK}/retry`, { job: jobs[0].job, abandoned: true });
-    assertEquals(report.code, "unsupported_version");
-    assert(await isRunning(world, jobs[0]));
-  }));

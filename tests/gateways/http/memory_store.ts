@@ -4,7 +4,7 @@ import { KvMachine } from "../../../lib/apps/kv/machine.ts";
 import { WatchService } from "../../../lib/apps/kv/watch_service.ts";
 import type { Clock } from "../../../lib/base/time/clock.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { THIRD_LEVEL } from "../../../lib/base/stored_levels.ts";
+import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { pack, type Packable, unpack } from "../../../lib/base/encoding/msgpack.ts";
 import { StoreRequests } from "../../../lib/client/store/kv.ts";
 import type { StoreBackend } from "../../../lib/client/store/kv_calls.ts";
@@ -37,7 +37,7 @@ export class MemoryStore implements StoreBackend {
 
   command(command: Uint8Array): Promise<Packable> {
     return this.answer(() => {
-      const context = { index: 1, term: 1, timeMs: this.clock.wallMs(), level: THIRD_LEVEL };
+      const context = { index: 1, term: 1, timeMs: this.clock.wallMs(), level: HIGHEST_LEVEL };
       const response = this.machine.apply(command, context);
       for (const listener of [...this.listeners]) listener();
       return response;

@@ -1,7 +1,6 @@
 /** These tests check the route that sends messages and jobs without a registration. */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { SECOND_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { type Fields, RestWorld, SEND, WORK } from "./rest_world.ts";
 
 const addressesOf = ({ results }: Fields) => results.map(({ address }: Fields) => address);
@@ -103,18 +102,4 @@ Deno.test("a batch may exceed one record batch, and a delay may not exceed the r
     await world.ok("PATCH /topics/mail", { retention_seconds: 3_600 });
     const { message } = await world.ask(SEND, { text: "a", delay_seconds: 7_200 });
     assertStringIncludes(message, "may be deleted before it is due");
-  }));
-
-Deno.test("at feature level 2, messages work, and a batch reports the items that need more", () =>
-  RestWorld.run({ level: SECOND_LEVEL }, async (world) => {
-    const messages = [{ text: "a" }, { text: "b", id: "b" }, { text: "c" }];
-    const { http, code, results } = await world.ask(SEND, { messages });
-    assertEquals([http, code], [400, "unsupported_version"]);
-    assertEquals(results.map(({ status }: Fields) => status), ["success", "failure", "failure"]);
-    const [{ job }, ...others] = await world.take();
-    assertEquals(others, []);
-    await world.ok(`POST ${WORK}/retry`, { job, error: "timeout", pause_seconds: 0 });
-    assertEquals((await world.take())[0].attempt, 2);
-    assertEquals(await world.refusal("GET /groups"), "400 unsupported_version");
-    assertEquals(await world.refusal("PUT /groups/senders", {}), "400 unsupported_version");
   }));

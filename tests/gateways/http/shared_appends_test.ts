@@ -29,25 +29,23 @@ async function storedTexts(world): Promise<string[]> {
   return texts;
 }
 
-for (const level of [2, 5, 6, 7, 8]) {
-  Deno.test(`concurrent messages get their own offsets at level ${level}, also when repeated`, () =>
-    RestWorld.run({ level }, async (world) => {
-      await world.ok(SEND, { text: "first", ...level > 2 && { id: "first" } });
-      const bodies = range(40).map((at) => ({
-        text: `${at}`,
-        request_id: `r${at}`,
-        ...level > 2 && at % 2 === 0 && { id: `job${at}` },
-      }));
-      const entriesBefore = leaderOf(world).replica.appliedIndex;
-      const answers = await sendAll(world, bodies);
-      const entries = leaderOf(world).replica.appliedIndex - entriesBefore;
-      assert(level >= 7 ? entries <= 4 : entries >= 20, `${entries} entries`);
-      const texts = await storedTexts(world);
-      assertEquals(answers.map(({ offset }) => texts[offset]), bodies.map(({ text }) => text));
-      assertEquals(await sendAll(world, bodies), answers);
-      assertEquals(await storedTexts(world), texts);
+Deno.test("concurrent messages get their own offsets, also when repeated", () =>
+  RestWorld.run({}, async (world) => {
+    await world.ok(SEND, { text: "first", id: "first" });
+    const bodies = range(40).map((at) => ({
+      text: `${at}`,
+      request_id: `r${at}`,
+      ...at % 2 === 0 && { id: `job${at}` },
     }));
-}
+    const entriesBefore = leaderOf(world).replica.appliedIndex;
+    const answers = await sendAll(world, bodies);
+    const entries = leaderOf(world).replica.appliedIndex - entriesBefore;
+    assert(entries <= 4, `${entries} entries`);
+    const texts = await storedTexts(world);
+    assertEquals(answers.map(({ offset }) => texts[offset]), bodies.map(({ text }) => text));
+    assertEquals(await sendAll(world, bodies), answers);
+    assertEquals(await storedTexts(world), texts);
+  }));
 
 Deno.test("messages without ids need no coordinator partitions to share an append", () =>
   RestWorld.run({}, async (world) => {

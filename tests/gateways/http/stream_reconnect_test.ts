@@ -114,7 +114,7 @@ test("does not apply its offsets to a new topic of the same name", async (cluste
   assertEquals(messages, ["new 1", "new 2"]);
 });
 
-test("accepts an id of an earlier release", async (_, browser) => {
+test("accepts an id without the topic's id", async (_, browser) => {
   browser.disconnect();
   browser.lastEventId = "0:0,1:1";
   await browser.connect();

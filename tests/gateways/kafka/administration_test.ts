@@ -2,7 +2,6 @@
 
 import { assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { serverTooOldError } from "../../../lib/base/levels.ts";
 import { administrationHandlers } from "../../../lib/gateways/kafka/admin/administration.ts";
 import { ClusterView } from "../../../lib/gateways/kafka/cluster/cluster_view.ts";
 import { configHandlers } from "../../../lib/gateways/kafka/settings/config_handlers.ts";
@@ -67,8 +66,6 @@ class Administrator {
     request: <Request, Reply>({ name }: Method<Request, Reply>, request: Request) =>
       new Promise<Reply>((resolve) => resolve(this.response(name, request as never) as Reply)),
   };
-  /** Whether the managers run an earlier release. */
-  isOld = false;
 
   constructor() {
     const host = { ...HOST, managers: this.managers };
@@ -111,8 +108,6 @@ class Administrator {
     const command = commands[method];
     const { name } = request as { name?: string };
     if (name === "secret") throw new TrilogError("not_authorized", "Cannot administer topic");
-    const isNew = method !== createTopicMethod.name && method.includes("configure");
-    if (this.isOld && isNew) throw serverTooOldError(`call ${method}`, 2, 1);
     if (command !== undefined) return this.cluster.run(command, request);
     if (method === topicOptionsMethod.name) {
       const topics = [...state.topicOptions].map(([topic, options]) => ({ topic, options }));
@@ -310,15 +305,6 @@ Deno.test("retention limits are reported as they were set, whatever their effect
     assertEquals(admin.topic(name)?.settings.retentionMs, limit);
     assertEquals((await admin.describe(name, ["retention.ms"])).map(({ value }) => value), [value]);
   }
-});
-
-Deno.test("managers of an earlier release store retention limits and refuse other settings", async () => {
-  const admin = new Administrator();
-  admin.isOld = true;
-  const segments = withConfigs({ "segment.bytes": "52428800" });
-  assertEquals(await admin.create("a", segments), kafkaError.invalidConfig);
-  assertEquals(await admin.create("a", withConfigs({ "retention.ms": "0" })), kafkaError.none);
-  assertEquals(admin.topic("a")?.settings.retentionMs, 1);
 });
 
 Deno.test("a request with validateOnly is checked but changes nothing", async () => {

@@ -52,15 +52,6 @@ Deno.test("ApiVersions lists the versions of the APIs that have a handler", asyn
   });
 });
 
-Deno.test("clients are offered the versions of the cluster's feature level, not all that this broker supports", async () => {
-  for (const [level, maxVersion] of [[1, 2], [2, 4]]) {
-    const handlers = { DescribeConfigs: () => null };
-    const { apiKeys } = await dispatch(new Dispatcher(handlers, () => level), "ApiVersions", 0, {});
-    const describeConfigs = apiKeys.find(({ apiKey }) => apiKey === 32);
-    assertEquals(describeConfigs, { apiKey: 32, minVersion: 0, maxVersion });
-  }
-});
-
 Deno.test("an unknown version of ApiVersions is answered in version 0, with the versions", async () => {
   const frame = await respond(writeRequest("ApiVersions", { ...header, version: 6 }, {}));
   const { errorCode, apiKeys } = readResponse("ApiVersions", header, frame!.subarray(4));
@@ -80,7 +71,7 @@ Deno.test("any other unsupported API or version closes the connection", async ()
 
 Deno.test("a client that expects a different broker is asked to bootstrap again", async () => {
   const isAnother = ({ clusterId }: { clusterId: string | null }) => clusterId === "other";
-  const strict = new Dispatcher({}, undefined, isAnother);
+  const strict = new Dispatcher({}, isAnother);
   const errorCode = async (clusterId: string | null) =>
     (await dispatch(strict, "ApiVersions", 5, { clusterId })).errorCode;
   assertEquals([await errorCode(null), await errorCode("other")], [0, 129]);
@@ -93,7 +84,7 @@ Deno.test("a refused version is logged once a minute for each request, whatever 
     createLogger({ level: "warn", format: "text", clock, write }),
     clock,
   );
-  const logging = new Dispatcher({}, undefined, undefined, (request) => log.write(request));
+  const logging = new Dispatcher({}, undefined, (request) => log.write(request));
   const refuse = (key: number, clientId: string, length = clientId.length) => {
     const frame = Uint8Array.of(0, key, 0, 0, 0, 0, 0, 1, 0, length, ...utf8(clientId));
     return assertRejects(() => logging.respond(frame, PEER), TrilogError, "is not supported");

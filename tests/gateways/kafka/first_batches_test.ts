@@ -3,7 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { FIRST_SEQUENCE_LEVEL } from "../../../lib/base/stored_levels.ts";
+import { HIGHEST_LEVEL, SERVED_LEVEL } from "../../../lib/base/levels.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { FIRST_KAFKA_PRODUCER_ID } from "../../../lib/protocol/batch/batch_header.ts";
 import { BatchBuilder } from "../../../lib/protocol/batch/batch_writer.ts";
@@ -74,7 +74,7 @@ async function start(level: number, brokers: number) {
   return { time, send, stored, partition: (): ServedPartition => servedBy(leader()) };
 }
 
-for (const level of [FIRST_SEQUENCE_LEVEL - 1, FIRST_SEQUENCE_LEVEL]) {
+for (const level of [SERVED_LEVEL, HIGHEST_LEVEL]) {
   const test = (
     name: string,
     run: (world: Awaited<ReturnType<typeof start>>) => Promise<void>,
@@ -182,7 +182,7 @@ Deno.test("a batch does not overtake a refused one that reuses a sequence number
 });
 
 Deno.test("a refusal for a missing topic holds back only the batches behind it", async () => {
-  const { time } = await start(FIRST_SEQUENCE_LEVEL, 1);
+  const { time } = await start(HIGHEST_LEVEL, 1);
   const { address } = time.deployment.brokers[0];
   using client = await time.settle(RawKafkaClient.connect(address, time.program.sockets));
   const send = async (topic: string, sequence: number) => {

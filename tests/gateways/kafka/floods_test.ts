@@ -3,20 +3,16 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { concatBytes, viewOf } from "../../../lib/base/encoding/bytes.ts";
-import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { kafkaError } from "../../../lib/gateways/kafka/wire/error_codes.ts";
 import { writeRequest } from "../../../lib/gateways/kafka/wire/frames.ts";
-import { initProducerIdHandler } from "../../../lib/gateways/kafka/transactions/transactions.ts";
 import { collectGarbage, heldMemory } from "../../support/memory.ts";
 import { batchWith } from "../../protocol/batch/support.ts";
 import { root } from "../../manager/metadata/fixture.ts";
 import { batchOf, batchOfBytes } from "../../partition/support.ts";
 import { REAL } from "../../broker/cluster.ts";
 import { fetchRequest } from "./client.ts";
-import { HOST, PEER } from "./peer.ts";
 import { KafkaWorld } from "./world.ts";
 import { processorMs } from "../../support/processor_time.ts";
 import { eventually } from "../../support/real_time.ts";
@@ -214,19 +210,4 @@ Deno.test("attack: a partition that is fetched thousands of times in one request
     kafkaError.none,
     kafkaError.invalidRequest,
   ]);
-});
-
-Deno.test("attack: Kafka clients that ask for transactions fill the log of a broker", async () => {
-  let lines = 0;
-  const logger = { ...silentLogger, warn: () => void (lines += 1) };
-  const partitionRequest = () =>
-    Promise.reject(new TrilogError("unsupported_version", "Cannot use transactions: test"));
-  const handler = initProducerIdHandler({ ...HOST, logger, client: { partitionRequest } } as never);
-  const noProducer = { producerId: -1, producerEpoch: -1 };
-  const request = { transactionalId: "t", transactionTimeoutMs: 1, ...noProducer };
-  for (let at = 0; at < 100; at += 1) {
-    const response = await handler(request, { clientId: "c", peer: PEER, version: 5 });
-    assertEquals(response?.errorCode, kafkaError.transactionalIdAuthorizationFailed);
-  }
-  assertEquals(lines, 1);
 });

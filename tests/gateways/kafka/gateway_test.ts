@@ -1,12 +1,12 @@
 /** These tests check the Kafka protocol at the wire level against real brokers. */
 
-import { assert, assertEquals } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { displayText } from "../../../lib/base/encoding/bytes.ts";
 import { BATCH_MAGIC, readBatchHeader } from "../../../lib/protocol/batch/batch_header.ts";
 import { batchesIn, recordsOf } from "../../../lib/protocol/batch/batch_reader.ts";
 import { clientToken } from "../../../lib/consensus/net/handshake/keys.ts";
 import { kafkaError } from "../../../lib/gateways/kafka/wire/error_codes.ts";
-import { apis, type KafkaRequestInput } from "../../../lib/gateways/kafka/messages/mod.ts";
+import type { KafkaRequestInput } from "../../../lib/gateways/kafka/messages/mod.ts";
 import { largeBatch, lineOf } from "../../protocol/batch/large_batch.ts";
 import { batchWith } from "../../protocol/batch/support.ts";
 import { REAL } from "../../broker/cluster.ts";
@@ -369,17 +369,4 @@ withClient.test("a batch of many messages is one entry, whatever its size", asyn
   assertEquals(await client.produce(batch), [kafkaError.none, 0]);
   const fetched = await fetch(client, 899, { partitionMaxBytes: 10 });
   assertEquals(fetched.batches[0].subarray(16), batch.subarray(16));
-});
-
-Deno.test("a broker that has just started offers the versions of the cluster's feature level", async () => {
-  await using world = await KafkaWorld.start(1);
-  world.level = 1;
-  world.onLevelAsked = () =>
-    queueMicrotask(() => {
-      world.level = 2;
-      world.levelReceived.resolve();
-    });
-  using client = await world.client("b1");
-  const { apiKeys } = await client.ask("ApiVersions", 0, {});
-  assert(apiKeys.some(({ apiKey }) => apiKey === apis.EndTxn.key));
 });

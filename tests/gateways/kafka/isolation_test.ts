@@ -49,11 +49,7 @@ withClient.test(
       verifyPartition: ({ producerId }) =>
         Promise.resolve({ open: open.has(producerId), ended: null }),
     };
-    world.brokers.managers.level = 2;
-    await world.brokers.until("the partition has the level", async () => {
-      const [errorCode] = await produce(client, P);
-      return errorCode === kafkaError.none;
-    });
+    assertEquals(await produce(client, P), [kafkaError.none, 0]);
     assertEquals(await produce(client, P + 1), [kafkaError.invalidTransactionState, -1]);
     assertEquals(await produce(client), [kafkaError.none, 1]);
     const ends = { lastStableOffset: 0, highWatermark: 2 };

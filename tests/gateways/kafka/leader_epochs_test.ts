@@ -1,6 +1,6 @@
 /** These tests check the leader epochs that Kafka clients see across elections and compactions. */
 
-import { assert, assertEquals } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { readBatchHeader } from "../../../lib/protocol/batch/batch_header.ts";
 import { batchesIn } from "../../../lib/protocol/batch/batch_reader.ts";
@@ -18,7 +18,6 @@ const LATEST = -1;
 /** Sets up a partition that is led by `b2` and has one message of an earlier term at offset 0. */
 async function afterElection(): Promise<KafkaWorld> {
   const world = await KafkaWorld.start(3);
-  world.brokers.managers.level = 2;
   await write(world, 0);
   await moveLeader(world, "b2");
   return world;
@@ -81,18 +80,7 @@ Deno.test("batches, offsets and metadata all report the epoch of the current lea
   assertEquals(topics[0].partitions[0].leaderEpoch, term);
 });
 
-Deno.test("below feature level 3, the epochs are the same as an earlier release reports", async () => {
-  await using world = await afterElection();
-  world.level = 2;
-  await write(world, 1);
-  using client = await world.client("b2");
-  const [first, second] = await batchEpochs(client);
-  assert(first < second, `the epochs are ${first} and ${second}`);
-  assertEquals((await listOffset(client, EARLIEST)).leaderEpoch, first);
-  assertEquals((await listOffset(client, LATEST)).leaderEpoch, second);
-});
-
-Deno.test("epochs never decrease along a compacted partition, at any feature level", async () => {
+Deno.test("epochs never decrease along a compacted partition", async () => {
   await using world = await afterElection();
   const { brokers } = world;
   const compaction = compactionOf([{ name: "cleanup.policy", value: "compact" }]);
@@ -109,11 +97,8 @@ Deno.test("epochs never decrease along a compacted partition, at any feature lev
   );
   using client = await world.client("b3");
   const term = termAt(world, "b3");
-  for (const level of [2, 3]) {
-    world.level = level;
-    assertEquals(await batchEpochs(client), [term, term]);
-    assertEquals((await listOffset(client, EARLIEST)).leaderEpoch, term);
-  }
+  assertEquals(await batchEpochs(client), [term, term]);
+  assertEquals((await listOffset(client, EARLIEST)).leaderEpoch, term);
   assertEquals((await endOfEpoch(client, servedIn)).endOffset, 2, "no reader sees a truncation");
 });
 

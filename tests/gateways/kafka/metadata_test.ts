@@ -179,7 +179,6 @@ Deno.test("a dead broker is not an in-sync replica, and no client is sent to it"
 
 Deno.test("attack: a client writes to the internal topic that stores group state", async () => {
   await using world = await KafkaWorld.start(1);
-  world.brokers.managers.level = 2;
   await world.found("p/9/0", COORDINATOR_TOPIC);
   using client = await world.client("b1");
   const { responses } = await client.ask(

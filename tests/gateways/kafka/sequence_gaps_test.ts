@@ -5,8 +5,7 @@
 
 import { assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
-import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
-import { FIRST_LEVEL } from "../../../lib/base/stored_levels.ts";
+import { HIGHEST_LEVEL, SERVED_LEVEL } from "../../../lib/base/levels.ts";
 import { FIRST_KAFKA_PRODUCER_ID } from "../../../lib/protocol/batch/batch_header.ts";
 import { BatchBuilder } from "../../../lib/protocol/batch/batch_writer.ts";
 import { kafkaError } from "../../../lib/gateways/kafka/wire/error_codes.ts";
@@ -56,7 +55,7 @@ async function start(level = HIGHEST_LEVEL) {
   return { time, connect, send };
 }
 
-for (let level = FIRST_LEVEL; level <= HIGHEST_LEVEL; level += 1) {
+for (let level = SERVED_LEVEL; level <= HIGHEST_LEVEL; level += 1) {
   Deno.test(`a gap is retried while an earlier batch may come, and then ends (level ${level})`, async () => {
     const { send } = await start(level);
     assertEquals(await send([3, 4]), [RETRY, RETRY]);

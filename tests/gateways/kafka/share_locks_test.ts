@@ -5,7 +5,6 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { SECOND_LEVEL, THIRD_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { kafkaError } from "../../../lib/gateways/kafka/wire/error_codes.ts";
 import type { GroupsHost } from "../../../lib/gateways/kafka/groups/host.ts";
 import { shareHandlers } from "../../../lib/gateways/kafka/share_groups/share.ts";
@@ -26,9 +25,8 @@ const RENEWAL = { isRenewAck: true, maxWaitMs: 0, minBytes: 0, maxBytes: 0, maxR
 const topicId = "id";
 
 /** Sets up one message in the topic `jobs`, and a share group `g` that by default starts before it. */
-async function shareWorld(level: number = THIRD_LEVEL, startsAtEarliest = true) {
+async function shareWorld(startsAtEarliest = true) {
   const world = new WorkWorld();
-  world.level = level;
   world.newLeader();
   world.produce(0);
   const topics = new Map([[topicId, "jobs"]]);
@@ -122,7 +120,7 @@ async function shareWorld(level: number = THIRD_LEVEL, startsAtEarliest = true) 
 }
 
 Deno.test("a new share group begins at the end of its topic", async () => {
-  const { world, member, settle } = await shareWorld(THIRD_LEVEL, false);
+  const { world, member, settle } = await shareWorld(false);
   const { poll } = member("a");
   assertEquals(await settle(poll([])), []);
   world.produce(0);
@@ -142,17 +140,15 @@ Deno.test("a share group delivers a message five times, or as often as is config
   assertEquals(changed.map(({ value }) => value), ["earliest", "7"]);
 });
 
-for (const level of [SECOND_LEVEL, THIRD_LEVEL]) {
-  Deno.test(`a share fetch exceeds its size limit only for one message, at level ${level}`, async () => {
-    const { member, world } = await shareWorld(level);
-    for (let at = 0; at < 6; at += 1) world.produce(0, null, { trace: "x".repeat(3_000) });
-    const { measure } = member("a");
-    const limited = [await measure(5_000), await measure(8_000)];
-    assertEquals(limited.map(({ count }) => count), [2, 2]);
-    assert(limited[0].bytes <= 5_000 && limited[1].bytes <= 8_000);
-    assertEquals([(await measure(1)).count, (await measure(90_000)).count], [1, 2]);
-  });
-}
+Deno.test("a share fetch exceeds its size limit only for one message", async () => {
+  const { member, world } = await shareWorld();
+  for (let at = 0; at < 6; at += 1) world.produce(0, null, { trace: "x".repeat(3_000) });
+  const { measure } = member("a");
+  const limited = [await measure(5_000), await measure(8_000)];
+  assertEquals(limited.map(({ count }) => count), [2, 2]);
+  assert(limited[0].bytes <= 5_000 && limited[1].bytes <= 8_000);
+  assertEquals([(await measure(1)).count, (await measure(90_000)).count], [1, 2]);
+});
 
 Deno.test("a lock expires even though its member keeps fetching, unless it is renewed", async () => {
   const { member, set } = await shareWorld();

@@ -1,9 +1,8 @@
 /** These tests check how a topic's size and timestamp settings apply to batches. */
 
-import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertThrows } from "@std/assert";
 import { readBatchHeader } from "../../../lib/protocol/batch/batch_header.ts";
 import { recordsOf, validateBatch } from "../../../lib/protocol/batch/batch_reader.ts";
-import { splitBatch } from "../../../lib/protocol/batch/split.ts";
 import {
   applyTopicSettings,
   TimestampsRefused,
@@ -75,16 +74,4 @@ Deno.test("messages get the broker's time, and a corrupt batch is still detected
   damaged[damaged.length - 1] ^= 1;
   assertThrows(() => applySettings(stamped, damaged), Error, "checksum");
   assert(readBatchHeader(damaged).maxTimestampMs === 5);
-});
-
-Deno.test("the refused messages of a batch that was split are counted within the whole batch", async () => {
-  const value = new Uint8Array(400_000);
-  const messages = [NOW_MS, NOW_MS, 5].map((timestampMs) => ({ value, timestampMs }));
-  const batch = batchWith(messages, { compression: "gzip" });
-  const { rule } = applySettings({ "message.timestamp.before.max.ms": "1000" }, batch);
-  const yieldNow = () => Promise.resolve();
-  const check = async () => {
-    for (const part of await splitBatch(batch, yieldNow)) await rule!(part, yieldNow);
-  };
-  assertEquals((await assertRejects(check, TimestampsRefused)).indexes, [2]);
 });

@@ -3,7 +3,6 @@
  */
 
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { isValidName } from "../../../lib/base/limits.ts";
 import { delegatedMethod } from "../../../lib/protocol/access/delegation.ts";
 import { KafkaGateway } from "../../../lib/gateways/kafka/gateway.ts";
@@ -42,10 +41,6 @@ export class KafkaWorld {
   /** The leader that the managers report for every partition. */
   reported: { leader: string | null; leaderTerm: number } = { leader: null, leaderTerm: 0 };
 
-  /** The cluster's feature level as the gateways know it. */
-  level = HIGHEST_LEVEL;
-  readonly levelReceived = Promise.withResolvers<void>();
-  onLevelAsked = () => {};
 
   private constructor(readonly brokers: TestBrokers) {}
 
@@ -86,8 +81,6 @@ export class KafkaWorld {
     return {
       ...HOST,
       name,
-      level: () => (this.onLevelAsked(), this.level),
-      levelReceived: this.levelReceived.promise,
       clock: this.brokers.clock,
       managers: { request: (method, request) => this.response(method, request) },
       clusterId: () => CLUSTER,

@@ -1,7 +1,7 @@
 /** This test uses one queue through SQS, the command line, the job list and Kafka's protocol. */
 
 import { assertEquals, assertObjectMatch } from "@std/assert";
-import { THIRD_LEVEL } from "../../../lib/base/stored_levels.ts";
+import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { recordsOf } from "../../../lib/protocol/batch/batch_reader.ts";
 import { CliDriver } from "../../coordinator/jobs/model/drivers/cli.ts";
@@ -28,7 +28,7 @@ async function fetchThroughKafka({ addresses, program }: JobCluster) {
 
 async function crossProtocols(cluster: JobCluster): Promise<void> {
   const { program, addresses, partitionOf } = cluster;
-  const context = { program, addresses, names, partitionOf, hasThirdLevel: () => true };
+  const context = { program, addresses, names, partitionOf };
   const [sqs, cli] = [new Endpoint(cluster.virtual, 0), new CliDriver(context)];
   const { operator } = new HttpDriver(context);
   const listed = async () => (await operator.list()).map(({ name, state }) => `${name} ${state}`);
@@ -57,6 +57,6 @@ async function crossProtocols(cluster: JobCluster): Promise<void> {
 }
 
 Deno.test("sqs: one queue serves every protocol", async () => {
-  const cluster = await JobCluster.start(1, THIRD_LEVEL, names);
+  const cluster = await JobCluster.start(1, HIGHEST_LEVEL, names);
   await cluster.virtual.settle(crossProtocols(cluster), 60_000);
 });

@@ -136,11 +136,6 @@ sqsTest("an ordinary topic works as a queue, and is listed once it is declared",
   assertEquals(await sqs.outcome("ListQueues", { NextToken: "?" }), "400 InvalidParameterValue");
 });
 
-sqsTest("a cluster at feature level 2 refuses a queue and creates no topic", async (sqs) => {
-  assertEquals(await sqs.outcome("CreateQueue", { QueueName: "a" }), "400 UnsupportedOperation");
-  assertEquals(await sqs.outcome("GetQueueUrl", { QueueName: "a" }), "400 NonExistentQueue");
-}, 2);
-
 sqsTest("a dead letter keeps its identity, and a move task returns it", async (sqs) => {
   const dead = await sqs.create("dead");
   const SourceArn = arnOf("dead");
@@ -206,30 +201,22 @@ sqsTest("a purge covers a partition that has just been added", async (sqs) => {
   assertEquals(await sqs.bodies(QueueUrl), []);
 });
 
-for (const level of [5, 6]) {
-  sqsTest(
-    `concurrent changes of tags and the policy all apply at level ${level}`,
-    async (sqs, other) => {
-      const QueueUrl = await sqs.create("mail");
-      await sqs.ok("TagQueue", { QueueUrl, Tags: { old: "" } });
-      // Below level 6, only the changes through one server are ordered.
-      const second = level === 5 ? sqs : other;
-      const callers = Object.entries({ a: sqs, b: second, c: sqs, d: second });
-      await Promise.all([
-        second.ok("UntagQueue", { QueueUrl, TagKeys: ["old"] }),
-        ...callers.map(([key, it]) => it.ok("TagQueue", { QueueUrl, Tags: { [key]: "" } })),
-      ]);
-      assertEquals((await sqs.ok("ListQueueTags", { QueueUrl })).Tags, {
-        a: "",
-        b: "",
-        c: "",
-        d: "",
-      });
-      const grant = { QueueUrl, AWSAccountIds: ["1"], Actions: ["SendMessage"] };
-      await Promise.all(callers.map(([Label, it]) => it.ok("AddPermission", { ...grant, Label })));
-      const { Statement } = JSON.parse((await sqs.attributes(QueueUrl)).Policy);
-      assertEquals(Statement.map(({ Sid }) => Sid).sort(), ["a", "b", "c", "d"]);
-    },
-    level,
-  );
-}
+sqsTest("concurrent changes of tags and the policy all apply", async (sqs, second) => {
+  const QueueUrl = await sqs.create("mail");
+  await sqs.ok("TagQueue", { QueueUrl, Tags: { old: "" } });
+  const callers = Object.entries({ a: sqs, b: second, c: sqs, d: second });
+  await Promise.all([
+    second.ok("UntagQueue", { QueueUrl, TagKeys: ["old"] }),
+    ...callers.map(([key, it]) => it.ok("TagQueue", { QueueUrl, Tags: { [key]: "" } })),
+  ]);
+  assertEquals((await sqs.ok("ListQueueTags", { QueueUrl })).Tags, {
+    a: "",
+    b: "",
+    c: "",
+    d: "",
+  });
+  const grant = { QueueUrl, AWSAccountIds: ["1"], Actions: ["SendMessage"] };
+  await Promise.all(callers.map(([Label, it]) => it.ok("AddPermission", { ...grant, Label })));
+  const { Statement } = JSON.parse((await sqs.attributes(QueueUrl)).Policy);
+  assertEquals(Statement.map(({ Sid }) => Sid).sort(), ["a", "b", "c", "d"]);
+});

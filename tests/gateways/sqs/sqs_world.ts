@@ -82,14 +82,13 @@ export class Endpoint {
   }
 }
 
-/** Declares a test on a new cluster, whose servers support feature levels up to `level`. */
+/** Declares a test on a new cluster. */
 export function sqsTest(
   name: string,
   test: (sqs: Endpoint, other: Endpoint) => Promise<void>,
-  level?: number,
 ): void {
   Deno.test(`sqs: ${name}`, async () => {
-    const cluster = await VirtualCluster.start(1, { managers: 1, segmentBytes: 2 ** 22 }, level);
+    const cluster = await VirtualCluster.start(1, { managers: 1, segmentBytes: 2 ** 22 });
     await cluster.settle(test(new Endpoint(cluster, 0), new Endpoint(cluster, 1)), 900_000);
   });
 }

@@ -264,20 +264,6 @@ async function sendSignal(page: Page, url: string): Promise<void> {
   assertEquals(await page.textContent(".entry-pending strong"), ESCAPED_NAME);
 }
 
-async function readBelowLevel4(harness: Harness, page: Page): Promise<void> {
-  const servers = new Servers(harness);
-  await servers.started(1, "--max-level", "3");
-  const old = await createQueue(new RetryingClient([servers.addresses[0]]), "old");
-  await old.start({ id: "first" });
-  await page.goto(`http://${servers.addresses[0]}/#/jobs/old/completed`);
-  await page.waitForSelector(".note.empty:has-text('needs feature level 4')");
-  await search(page, "unknown");
-  await page.waitForSelector("text=No job with this id or address");
-  await search(page, "first");
-  await page.click("a:text-is('old/0/0')");
-  await page.waitForSelector(".job.running .body:text-is('secret')");
-}
-
 skippedIf(path === null).test(
   "a user who may only inspect sees results, progress and steps as text, and why results are missing",
   async (harness) => {
@@ -307,7 +293,6 @@ skippedIf(path === null).test(
     await readTimeline(page, url);
     await run("grant", "viewer", "produce", "orders");
     await sendSignal(page, url);
-    await readBelowLevel4(harness, page);
     // The browser logs each refusal, such as that of a search for an unknown id.
     assertEquals(errors.filter((error) => !error.startsWith("Failed to load resource")), []);
   },

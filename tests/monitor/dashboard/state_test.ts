@@ -37,13 +37,6 @@ function shown(stale: boolean) {
   return { states, partition: [state, rate, sizeBytes], data: fields("server/b1").dataBytes };
 }
 
-Deno.test("below feature level 7, the page is told not to offer leaving out reported children", () => {
-  const flagAt = (featureLevel) =>
-    dashboardStateOf({ ...seen(false), featureLevel }, "m1", false).get("cluster")
-      .cannotSkipReported;
-  assertEquals([6, 7, undefined].map(flagAt), [true, undefined, undefined]);
-});
-
 Deno.test("a server that refuses connections is suspect before the managers declare it dead", () => {
   assertEquals(shown(false), {
     states: ["alive", "suspect", "alive", "alive", "suspect", "alive"],

@@ -5,7 +5,6 @@
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { sleep } from "../../../lib/base/time/clock.ts";
-import { SECOND_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { labelOf } from "../../../lib/base/metrics.ts";
 import { readContacts, readStatus } from "../../../lib/monitor/explain/collect_evidence.ts";
 import { evidenceOf, type Finding } from "../../../lib/monitor/explain/evidence.ts";
@@ -22,14 +21,14 @@ import { FINDINGS } from "../../../lib/monitor/explain/catalog/mod.ts";
 const DAY_MS = 86_400_000;
 
 /** Starts a cluster with the topic `jobs`. Slow heartbeats make minutes of virtual time cheap. */
-async function queue(seed: number, shape: TopicShape = {}, level?: number): Promise<World> {
+async function queue(seed: number, shape: TopicShape = {}): Promise<World> {
   const options = {
     managers: 1,
     retentionEveryMs: 2_000,
     heartbeatMs: 200,
     electionTimeoutMs: 1_000,
   };
-  const world = await World.start(seed, options, level);
+  const world = await World.start(seed, options);
   await world.createTopic("jobs", { ...shape, options: { [protocol.UNTIL_DONE]: "true" } });
   return world;
 }
@@ -244,12 +243,6 @@ Deno.test("a key whose job keeps failing is reported without any earlier request
   void worker.next();
   await world.cluster.run(70_000);
   assertStringIncludes((await texts(world)).join(), "A key of group g has been stuck for 1m");
-});
-
-Deno.test("below feature level 3 there are no counts that would omit the ready jobs", async () => {
-  const world = await queue(6, {}, SECOND_LEVEL);
-  await runJob(world, "done");
-  assertEquals(await metrics(world), {});
 });
 
 Deno.test("a queue has a worker for a minute after a client has asked for jobs", async () => {

@@ -7,12 +7,10 @@ import { assert, assertEquals } from "@std/assert";
 import { Buffer } from "node:buffer";
 import { sleep } from "../../../lib/base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../../lib/base/errors.ts";
-import { THIRD_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { Client } from "../../../lib/client/client.ts";
 import { MIN_ITERATIONS } from "../../../lib/consensus/net/handshake/credentials.ts";
 import { clientToken } from "../../../lib/consensus/net/handshake/keys.ts";
 import { verifiersOf } from "../../../lib/consensus/net/handshake/scram.ts";
-import { delegated } from "../../../lib/protocol/access/delegation.ts";
 import { kafkaError } from "../../../lib/gateways/kafka/wire/error_codes.ts";
 import { callMethod } from "../../../lib/protocol/calls.ts";
 import * as protocol from "../../../lib/protocol/mod.ts";
@@ -151,15 +149,6 @@ Deno.test("a Kafka administrator changes its own password and those of others in
       "b 0",
     ]);
   }));
-
-Deno.test("a manager that does not support fingerprints gets a delegated request without one", async () => {
-  const cluster = await VirtualCluster.start(1, { managers: 1, brokers: 1 }, THIRD_LEVEL);
-  const { managers } = cluster.deployment.brokers[0].broker!.client;
-  const login = { principal: { kind: "user", name: "ann" }, fingerprint: "0123" } as const;
-  const request = { consistency: "linearizable" } as const;
-  const response = delegated(managers, login, "").request(protocol.whoamiMethod, request, 5_000);
-  assertEquals((await cluster.settle(response)).user, "ann");
-});
 
 for (const change of ["change password", "revoke", "remove"]) {
   Deno.test(`no operation of a user follows "${change}" in the log`, () =>

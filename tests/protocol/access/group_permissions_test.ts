@@ -5,8 +5,6 @@
 
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { delegatedPartitions } from "../../../lib/protocol/access/delegation.ts";
-import type { PartitionRequests } from "../../../lib/client/connection/access.ts";
 import { DEFAULT_WORK_SETTINGS } from "../../../lib/coordinator/jobs/work_rules.ts";
 import { kafkaError } from "../../../lib/gateways/kafka/wire/error_codes.ts";
 import * as protocol from "../../../lib/protocol/mod.ts";
@@ -132,19 +130,3 @@ Deno.test("a grant for a prefix does not cover the internal topic", () =>
     await assertRejects(() => survey(user), TrilogError, "eve lacks the admin permission");
     await survey(cluster.root);
   }));
-
-Deno.test("a gateway asks a broker of an earlier release directly, and only such a broker", async () => {
-  const sentWith = async (code: "unknown_method" | "not_authorized") => {
-    const sent: string[] = [];
-    const partitionRequest = ((_topic, _partition, { name }) => {
-      sent.push(name);
-      return Promise.reject(new TrilogError(code, "Cannot answer: this is a test"));
-    }) as PartitionRequests["partitionRequest"];
-    const client = delegatedPartitions({ partitionRequest }, { kind: "user", name: "eve" }, "");
-    const bounds = { deadlineMs: 1 };
-    await assertRejects(() => client.partitionRequest("t", 0, protocol.listWorkMethod, {}, bounds));
-    return sent;
-  };
-  assertEquals(await sentWith("unknown_method"), ["broker.delegated", "groups.list_work"]);
-  assertEquals(await sentWith("not_authorized"), ["broker.delegated"]);
-});

@@ -8,13 +8,11 @@ import {
   joinGroupMethod,
   type Method,
   resetWorkMethod,
-  restoreSharePartitionMethod,
   type SettingsUpdate,
   UNCHANGED_SETTINGS,
   workMethod,
 } from "../../../lib/protocol/mod.ts";
 import { coordinatorPartitionOf } from "../../../lib/client/connection/coordinators.ts";
-import { DEFAULT_WORK_SETTINGS } from "../../../lib/coordinator/jobs/work_rules.ts";
 import { eventually } from "../../support/real_time.ts";
 import { coordinatorOfMail, WholeCluster, workerRequest } from "./whole_cluster.ts";
 
@@ -63,15 +61,10 @@ const sharePartition = {
 
 Deno.test("changing a work group needs permission for all its topics, and to produce to its dead-letter topic", async () => {
   await using cluster = await WholeCluster.start();
-  const { ask, work } = await withAlice(cluster);
+  const { work } = await withAlice(cluster);
   assertEquals(await work("alice", [], { retries: 0 }), "lacks the consume permission for orders");
   assertEquals(await work("root", [], { deadLetters: "dead" }), "done");
   assertEquals(await work("alice", ["own"], {}), "lacks the produce permission for dead");
-  const restore = { group: "mail", settings: DEFAULT_WORK_SETTINGS, sharePartition };
-  assertEquals(
-    await ask("alice", restoreSharePartitionMethod, restore),
-    "lacks the produce permission for dead",
-  );
 });
 
 Deno.test("a member without topics needs permissions for the whole group", async () => {
@@ -97,9 +90,8 @@ Deno.test("a member without topics needs permissions for the whole group", async
 
 Deno.test("a reset cannot name the partition of another topic", async () => {
   await using cluster = await WholeCluster.start();
-  const { ask } = await withAlice(cluster);
-  const restore = { group: OTHER, settings: DEFAULT_WORK_SETTINGS, sharePartition };
-  assertEquals(await ask("alice", restoreSharePartitionMethod, restore), "done");
+  const { ask, work } = await withAlice(cluster);
+  assertEquals(await work("alice", ["own"], {}, OTHER), "done");
   const { raftGroupId } = cluster.leader().servedReplica("orders", 0)!;
   const partitionRefs = [{ topic: "own", partition: 0, raftGroupId, offset: 0 }];
   const reset = { group: OTHER, partitionRefs };

@@ -4,7 +4,7 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { LATE_COPIES_LEVEL } from "../../../lib/base/stored_levels.ts";
+import { SERVED_LEVEL } from "../../../lib/base/levels.ts";
 import type { Effect } from "../../../lib/base/requests/effects.ts";
 import { OPERATIONS } from "../../../lib/monitor/dashboard/operations.ts";
 import { METADATA_GROUP } from "../../../lib/verify/sim/deployment/machine.ts";
@@ -82,7 +82,7 @@ const CONDITIONS: Readonly<Record<string, Condition>> = {
   },
   "after an upgrade": {
     includes: administrative,
-    level: LATE_COPIES_LEVEL - 1,
+    level: SERVED_LEVEL,
     beforeChanges: upgrade,
   },
   "on a full disk": { includes: administrative, isDiskFull: true },
@@ -113,7 +113,6 @@ const NOT_REPLAYED: Readonly<Record<string, string>> = {
   "broker.share_disk": "it is sent only between the cores of a server",
   "broker.append_history": "its copy is appended, and the search's tests show that readers skip it",
   "broker.release": "it is sent only to rebuild a damaged replica",
-  "broker.restore": "only the restores of earlier releases send it",
   "group.commands": "only the clients of a bank or a separate store send it",
   "node.join": "it is sent only when a manager is added",
   "node.recall": "it is sent only when another identity answers at a member's address",

@@ -2,8 +2,6 @@
 
 import { assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { LATE_COPIES_LEVEL } from "../../../lib/base/stored_levels.ts";
-import { rejectsWith } from "../../support/refusals.ts";
 import { RestWorld } from "../../gateways/http/rest_world.ts";
 
 const PATH = "/topics/mail/schedules/s";
@@ -29,14 +27,4 @@ Deno.test("a schedule counts as deleted although the first gateway has stored no
       true,
       undefined,
     ]);
-  }));
-
-Deno.test("a cluster that stores no outcomes does not call a missing schedule final", () =>
-  RestWorld.run({ brokers: 1, level: LATE_COPIES_LEVEL - 1 }, async (world) => {
-    const { code, final } = await remove(world, "a");
-    assertEquals([code, final], ["no_such_schedule", undefined]);
-    const { client } = world.cluster.program;
-    await client.schedules("mail").list();
-    failOnce(client, "groups.delete_schedule", "connection_closed");
-    await rejectsWith("outcome_unknown", () => client.schedules("mail").delete("s"));
   }));

@@ -3,7 +3,7 @@
  * (KIP-848).
  */
 
-import { assert, assertEquals } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { kafkaError } from "../../../../lib/gateways/kafka/wire/error_codes.ts";
 import type { KafkaRequestInput } from "../../../../lib/gateways/kafka/messages/mod.ts";
 import { GroupsWorld, TOPIC_ID } from "./fixture.ts";
@@ -138,15 +138,6 @@ Deno.test("a consumer that was removed, or replaced under its instance id, gets 
   assertEquals((await next.heartbeat(5)).errorCode, kafkaError.unknownMemberId);
   const other = new JavaConsumer(world, "c", { serverAssignor: "mine" });
   assertEquals((await other.heartbeat()).errorCode, kafkaError.unsupportedAssignor);
-});
-
-Deno.test("at feature level 1, a consumer of the new protocol waits for the classic members", async () => {
-  using world = await GroupsWorld.start();
-  await world.join("g");
-  const consumer = new JavaConsumer(world, "a");
-  const { errorCode, errorMessage } = await consumer.heartbeat();
-  assertEquals(errorCode, kafkaError.coordinatorLoadInProgress);
-  assert(errorMessage?.includes("use the classic protocol"));
 });
 
 /**

@@ -155,7 +155,6 @@ export class GroupsWorld {
     return {
       clock: this.members.managers.clock,
       logger: HOST.logger,
-      level: () => this.members.managers.level,
       managers: { request },
       groups: { request, onBehalfOf: () => ({ request }) },
       topicIds: {

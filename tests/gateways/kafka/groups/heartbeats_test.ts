@@ -4,7 +4,6 @@
  */
 
 import { assertEquals } from "@std/assert";
-import { COPARTITIONING_LEVEL, THIRD_LEVEL } from "../../../../lib/base/stored_levels.ts";
 import { kafkaError } from "../../../../lib/gateways/kafka/wire/error_codes.ts";
 import type { KafkaRequestInput } from "../../../../lib/gateways/kafka/messages/mod.ts";
 import { reserveGenerationMethod } from "../../../../lib/protocol/mod.ts";
@@ -266,16 +265,13 @@ Deno.test("a broker does not rely on the subscription that a member had before i
   assertEquals(await member.heartbeat(member.full([])), [0, 1]);
 });
 
-for (const [level, isAligned] of [[THIRD_LEVEL, false], [COPARTITIONING_LEVEL, true]] as const) {
-  const outcome = isAligned ? "the same partitions of" : "its earlier share of";
-  Deno.test(`at level ${level}, range gives a member ${outcome} a topic that is created later`, async () => {
-    const cluster = await GroupCluster.start(2, level);
-    const fields = { subscribedTopicNames: ["t", "u"], serverAssignor: "range", memberEpoch: 0 };
-    const [first, second] = ["b", "a"].map((id) => new Member(cluster, id));
-    for (const member of [first, second]) await member.heartbeat({ ...member.full([]), ...fields });
-    await first.heartbeat({ topicPartitions: first.full([0]).topicPartitions });
-    await cluster.time.settle(cluster.time.createTopic("u", 2));
-    await cluster.time.run(2_000);
-    assertEquals(await second.heartbeat(), isAligned ? [1, 1] : [1, 0]);
-  });
-}
+Deno.test("range gives a member the same partitions of a topic that is created later", async () => {
+  const cluster = await GroupCluster.start(2);
+  const fields = { subscribedTopicNames: ["t", "u"], serverAssignor: "range", memberEpoch: 0 };
+  const [first, second] = ["b", "a"].map((id) => new Member(cluster, id));
+  for (const member of [first, second]) await member.heartbeat({ ...member.full([]), ...fields });
+  await first.heartbeat({ topicPartitions: first.full([0]).topicPartitions });
+  await cluster.time.settle(cluster.time.createTopic("u", 2));
+  await cluster.time.run(2_000);
+  assertEquals(await second.heartbeat(), [1, 1]);
+});

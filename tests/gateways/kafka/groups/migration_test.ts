@@ -2,7 +2,6 @@
 
 import { assertEquals } from "@std/assert";
 import { textOf, utf8 } from "../../../../lib/base/encoding/bytes.ts";
-import { THIRD_LEVEL } from "../../../../lib/base/stored_levels.ts";
 import { kafkaError } from "../../../../lib/gateways/kafka/wire/error_codes.ts";
 import { encodeAssignment } from "../../../../lib/protocol/groups/kafka_assignment.ts";
 import { assignmentOf } from "../../../manager/kafka_group_fixture.ts";
@@ -42,21 +41,6 @@ for (const [classic, isStatic] of [["range", true], ["cooperative-sticky", false
     }
   });
 }
-
-Deno.test("below feature level 4, a member waits until those of the other protocol have left", async () => {
-  const group = await SimulatedGroup.start(THIRD_LEVEL);
-  let running = group.add("range");
-  await group.untilBalanced();
-  for (const kind of ["consumer", "range"] as const) {
-    const waiting = group.add(kind);
-    await group.cluster.time.run(8_000);
-    assertEquals([running.owned, waiting.owned, group.faults], [PARTITIONS, [], []]);
-    await group.stop(running);
-    await group.untilBalanced();
-    assertEquals([waiting.owned, group.faults], [PARTITIONS, []]);
-    running = waiting;
-  }
-});
 
 Deno.test("trilog's own consumer shares a group with members of both protocols", async () => {
   const group = await SimulatedGroup.start();

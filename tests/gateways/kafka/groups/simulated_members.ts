@@ -48,8 +48,8 @@ export class SimulatedGroup {
 
   private constructor(readonly cluster: GroupCluster, readonly topicId: string) {}
 
-  static async start(maxLevel?: number): Promise<SimulatedGroup> {
-    const cluster = await GroupCluster.start(PARTITIONS.length, maxLevel);
+  static async start(): Promise<SimulatedGroup> {
+    const cluster = await GroupCluster.start(PARTITIONS.length);
     const { topics } = await cluster.kafka("Metadata", 12, {
       topics: [{ name: "t" }],
       allowAutoTopicCreation: false,

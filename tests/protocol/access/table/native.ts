@@ -295,11 +295,6 @@ const workGroupRows: readonly Row[] = [
   row(CONSUME, protocol.saveSharePartitionMethod, async (user) => {
     return { ...await workGroup(user), knowsSteps: true };
   }, { note: OWN_TOPICS }),
-  row(CONSUME, protocol.restoreSharePartitionMethod, {
-    group: "restored",
-    settings: DEFAULT_WORK_SETTINGS,
-    sharePartition,
-  }),
   row(CONSUME, protocol.resetWorkMethod, workGroup, { note: OWN_TOPICS }),
   row(CONSUME, protocol.deadJobsMethod, workGroup, { note: OWN_TOPICS }),
   row(CONSUME, protocol.deleteWorkMethod, workGroup, { note: OWN_TOPICS }),
@@ -513,8 +508,6 @@ const partitionRows: readonly Row[] = [
   row(CONSUME, deleteConsumerMethod, { consumer: 1 }),
   row(ADMIN, protocol.surveyMethod, {}),
   row(ADMIN, protocol.planSalvageMethod, {}),
-  row(ADMIN, protocol.advanceMethod, { offset: 0 }),
-  row(ADMIN, protocol.restoreMethod, { batch }),
   { ...row("server", releaseMethod, {}), denial: "lacks the admin permission for orders" },
 ];
 

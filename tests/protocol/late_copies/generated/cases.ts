@@ -224,10 +224,6 @@ const groupCases = [
     observe: read("GET /groups/{group}/jobs", { id: "a" }),
     inertBecause: "the new job has a higher offset",
   }, [protocol.forgetIdsMethod, { idHash: null, beforeOffset: 1 }]),
-  cases({ reverse: deleteGroup, observe: group }, [protocol.restoreSharePartitionMethod, {
-    settings: DEFAULT_WORK_SETTINGS,
-    sharePartition: null,
-  }]),
   cases({
     prepare: withDeadJob,
     reverse: all(

@@ -2,7 +2,7 @@
 
 import { assert, assertEquals, assertNotEquals, assertRejects } from "@std/assert";
 import { levelMethod } from "../../../../lib/manager/cluster_level.ts";
-import { LATE_COPIES_LEVEL } from "../../../../lib/base/stored_levels.ts";
+import { HIGHEST_LEVEL } from "../../../../lib/base/levels.ts";
 import { limits } from "../../../../lib/base/limits.ts";
 import type { Effect } from "../../../../lib/base/requests/effects.ts";
 import * as protocol from "../../../../lib/protocol/mod.ts";
@@ -55,7 +55,7 @@ export async function restartFromSnapshots(stage: Stage): Promise<void> {
 export async function restart(stage: Stage): Promise<void> {
   for (const server of stage.servers) {
     server.stop("kill");
-    server.maxLevel = Math.max(server.maxLevel, LATE_COPIES_LEVEL);
+    server.maxLevel = HIGHEST_LEVEL;
     await stage.sleep(stage.servers.length > 0 ? 2_000 : 0);
     server.start();
     await stage.sleep(3_000);

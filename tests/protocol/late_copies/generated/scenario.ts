@@ -78,7 +78,6 @@ async function storeLargeValue(stage: Stage, name = "agent"): Promise<void> {
 async function consume(stage: Stage): Promise<void> {
   const topic = "log";
   await stage.send("POST /topics", topic, { name: topic });
-  await stage.send(protocol.advanceMethod, topic, { offset: 0 });
   await stage.send(ADD, topic, { text: "m" });
   const { consumer_id } = await stage.send("POST /consumer/register", topic, { topic });
   await stage.send("POST /consumer/consume", topic, { topic, consumer_id });
