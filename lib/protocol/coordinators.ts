@@ -228,7 +228,7 @@ export const exportGroupsMethod = readMethod(
   {
     /** The next generation to assign. */
     generation: t.whole,
-    /** The groups, encoded by `metadata/compat/frozen_groups.ts`. */
+    /** The groups, encoded by `metadata/migrations/frozen_groups.ts`. */
     groups: t.list(t.binary),
     /** The name of the last group if more pages follow, and null otherwise. */
     last: t.nullable(t.name),

@@ -102,7 +102,9 @@ Deno.test("a worker replaces its stuck connection to a witness as soon as that r
   const end = SILENCES["dropped packets"](cluster, machine);
   // TCP would resend only after many seconds.
   for (const socket of cluster.deployment.streams.sockets.get(program.process)) {
-    if (socket.remote === machine.address) socket.hold();
+    if (socket.remote !== machine.address) continue;
+    socket.hold();
+    socket.peer.hold();
   }
   await cluster.run(5_000);
   end();

@@ -20,7 +20,7 @@ const WAIT_MS = { alone: 55_000, besidePolls: 240_000 };
 const GRACE_MS = 10_000;
 /** Witnesses are added and dropped this late, so that a short wait costs nothing. */
 const REVIEW_MS = 300;
-/** How long a server is not asked after a failure, and after it has not known the method. */
+/** How long a server is not asked after a failure, and after a refusal. */
 const PAUSE_MS = { failed: 2_000, refused: 60_000 };
 /** The test at a report is too short to close the connection of a server that is only slow. */
 const CONNECTION_TESTS = {

@@ -32,7 +32,7 @@ async function damage(world: World, topic: string, partition = 0): Promise<void>
 async function worldWithLogs(): Promise<World> {
   const world = await World.start(1, SMALL_SEGMENTS);
   for (const topic of ["logs", "mail"]) await world.createTopic(topic);
-  await world.produce("logs", ...lines(6));
+  await world.produce("logs", ...lines(12));
   await world.produce("mail", "job");
   await world.commit("readers", "logs", 4);
   return world;

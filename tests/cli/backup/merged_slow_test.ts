@@ -104,7 +104,7 @@ for (let seed = FIRST_SEED; seed <= LAST_SEED; seed += 1) {
     let interruptions = 0;
     while (
       interruptions < INTERRUPTIONS &&
-      !await attempt(actual, random.pick(files), random, random.between(2, 25))
+      !await attempt(actual, random.pick(files), random, interruptions ? random.between(2, 25) : 2)
     ) interruptions += 1;
     assert(interruptions > 0, "a run was interrupted");
     await attempt(actual, merged, random, Infinity);

@@ -227,6 +227,8 @@ Deno.test("a broker is drained, returned to service and removed by name", async 
   assert(!api.metadata.draining.has("b1"));
   assertEquals((await three.refused("POST /brokers/remove", { broker: "b1" }))[0] >= 400, true);
   const unused = await Api.start({ cluster: { brokers: 4 } });
+  // A running broker would exit at its removal.
+  unused.cluster.deployment.brokers[3].stop("kill");
   await unused.done("POST /brokers/remove", { broker: "b4" });
   assertEquals(unused.metadata.brokers.has("b4"), false);
 });

@@ -289,13 +289,14 @@ Deno.test("a message that retention deletes before it is read is skipped", async
   for (const more of [{ request_id: "a" }, {}]) {
     const { api, consumer } = await filled(1, 3);
     const partition = leaderOf(api);
-    const { replica } = partition;
-    const propose = replica.propose.bind(replica);
-    replica.propose = async (...parameters) => {
-      replica.propose = propose;
-      const applied = await propose(...parameters);
-      await deleteBefore(partition, 1);
-      return applied;
+    // The broker waits for its budget between taking an offset and reading its message.
+    const { budget } = partition;
+    partition.budget = {
+      isExhausted: true,
+      async waitForCapacity() {
+        partition.budget = budget;
+        await deleteBefore(partition, 1);
+      },
     };
     const response = await api.next("t", consumer, more);
     assertEquals([response.message, response.skipped], ["0.1", 1]);

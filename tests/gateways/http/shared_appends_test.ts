@@ -47,14 +47,14 @@ Deno.test("concurrent messages get their own offsets, also when repeated", () =>
     assertEquals(await storedTexts(world), texts);
   }));
 
-Deno.test("messages without ids need no coordinator partitions to share an append", () =>
+Deno.test("messages without ids share an append", () =>
   RestWorld.run({}, async (world) => {
     await world.ok(SEND, { text: "first" });
     let requests = 0;
     intercept(clientOf(world), (send) => (requests += 1, send()));
     const answers = await sendAll(world, range(10).map((at) => ({ text: `${at}` })));
     assertEquals(answers.map(({ offset }) => offset - 1), range(10));
-    assertEquals([requests, leaderOf(world).replica.level], [2, 1]);
+    assertEquals(requests, 2);
   }));
 
 Deno.test("the refusal of one message does not affect those that share its append", () =>

@@ -41,7 +41,6 @@ export class KafkaWorld {
   /** The leader that the managers report for every partition. */
   reported: { leader: string | null; leaderTerm: number } = { leader: null, leaderTerm: 0 };
 
-
   private constructor(readonly brokers: TestBrokers) {}
 
   /**

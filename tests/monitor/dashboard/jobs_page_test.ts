@@ -139,12 +139,12 @@ Deno.test("the forms read durations and headers exactly, or refuse them", () => 
   assertThrows(() => parseHeaders("no colon"), Error, "name: value");
 });
 
-const totals = (group: string, completed: number, failedAttempts = 0) => ({
+const totals = (group: string, completed: number, failedAttempts = 0, groupAgeMs = 3_600_000) => ({
   group,
   topic: "mail",
   completed,
   failedAttempts,
-  groupAgeMs: null,
+  groupAgeMs,
 });
 
 Deno.test("after a restart, neither a group that loads late nor its outdated totals count as new jobs", () => {
@@ -170,10 +170,14 @@ Deno.test("after a restart, neither a group that loads late nor its outdated tot
 Deno.test("the history counts each job once, across silent coordinators and recreated groups", () => {
   const activity = new JobActivity();
   assertEquals([
-    activity.measure([totals("old", 1_000, 50)], false),
-    activity.measure([totals("old", 1_010, 51), totals("unseen", 700)], true),
-    activity.measure([totals("new", 4), totals("unseen", 700)], true),
-    activity.measure([totals("old", 1_030, 51), totals("new", 4), totals("unseen", 2)], true),
+    activity.measure([totals("old", 1_000, 50)], false, 0),
+    activity.measure([totals("old", 1_010, 51), totals("unseen", 700)], true, 60_000),
+    activity.measure([totals("new", 4, 0, 1_000), totals("unseen", 700)], true, 120_000),
+    activity.measure(
+      [totals("old", 1_030, 51), totals("new", 4), totals("unseen", 2, 0, 1_000)],
+      true,
+      180_000,
+    ),
   ], [
     {},
     { jobs: { old: [10, 1] } },
@@ -194,9 +198,9 @@ Deno.test("the history adds up the topics of a group, and a deleted topic adds n
 
 Deno.test("a record of many busy groups keeps the busiest and says that it omits others", () => {
   const activity = new JobActivity();
-  activity.measure([], true);
-  const groups = Array.from({ length: 1_000 }, (_, at) => totals(`group-${at}`, at + 1));
-  const { jobs = {}, moreJobs = 0 } = activity.measure(groups, true);
+  activity.measure([], true, 0);
+  const groups = Array.from({ length: 1_000 }, (_, at) => totals(`group-${at}`, at + 1, 0, 1_000));
+  const { jobs = {}, moreJobs = 0 } = activity.measure(groups, true, 60_000);
   assertEquals([jobs["group-999"], Object.keys(jobs).length + moreJobs], [[1_000, 0], 1_000]);
   assert(JSON.stringify(jobs).length <= 400);
 });

@@ -99,7 +99,7 @@ function refuse(indexes: readonly number[]): void {
 
 /**
  * Returns the batch with this timestamp in every record. Kafka sets a flag in the header instead,
- * which released builds and clients would refuse.
+ * which trilog's partitions and clients would refuse.
  */
 function withTimestamp(batch: Uint8Array, timestampMs: number): Uint8Array {
   const builder = new BatchBuilder(batch.length);
