@@ -101,11 +101,9 @@ Deno.test("a worker replaces its stuck connection to a witness as soon as that r
   const before = rpc.serverAt(machine.address);
   const end = SILENCES["dropped packets"](cluster, machine);
   // TCP would resend only after many seconds.
-  for (const socket of cluster.deployment.streams.sockets.get(program.process)) {
-    if (socket.remote !== machine.address) continue;
-    socket.hold();
-    socket.peer.hold();
-  }
+  const sockets = [...cluster.deployment.streams.sockets.get(program.process)];
+  const stuck = sockets.find(({ peer }) => peer.process === machine.process);
+  for (const socket of [stuck, stuck.peer]) socket.hold();
   await cluster.run(5_000);
   end();
   const isReported = () =>
