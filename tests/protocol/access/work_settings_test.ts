@@ -49,16 +49,6 @@ async function withAlice(cluster: WholeCluster) {
   return { ask, work };
 }
 
-const sharePartition = {
-  topic: "own",
-  partition: 0,
-  first: 0,
-  finished: 0,
-  lost: 0,
-  jobs: [],
-  totals: null,
-};
-
 Deno.test("changing a work group needs permission for all its topics, and to produce to its dead-letter topic", async () => {
   await using cluster = await WholeCluster.start();
   const { work } = await withAlice(cluster);
