@@ -28,8 +28,7 @@ export const deadLetterMutants: readonly Mutant[] = [
     file: "lib/coordinator/jobs/migrations/second_level_letters.ts",
     find: "return identities.has(letterIdentity(source, job.from, null));",
     put: "return false;",
-    breaks: "A kill after the rise to level 3 stores a batch of dead letters twice.",
-    killers: GROUPS,
-    filter: "rise from level 2",
+    breaks: "The first coordinator after level 2 stores a batch of dead letters twice.",
+    killers: ["tests/coordinator/jobs/second_level_letters_test.ts"],
   },
 ];

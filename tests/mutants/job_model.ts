@@ -40,7 +40,7 @@ export const jobModelMutants: readonly Mutant[] = [
     find: "table.recordsAllDeliveries ? 0 : table.touchedTo",
     put: "0",
     breaks: "After an upgrade, the next job of a key overtakes one that was released.",
-    killers,
-    filter: "when the level rises",
+    killers: ["tests/coordinator/jobs/key_claims_test.ts"],
+    filter: "that level 2 released",
   },
 ];

@@ -64,6 +64,8 @@ export class WorkWorld extends VirtualTime {
   readonly deadLetterOffsets: number[] = [];
   /** The partitions of the dead letters. */
   readonly deadLetterPartitions: number[] = [];
+  /** The identities of the letters that the dead-letter topic had from the start. */
+  readonly storedLetters = new Set<number>();
   /** The time until a dead letter is acknowledged. */
   deadLetterMs = 0;
   /** Returns whether a dead letter is refused. */
@@ -151,7 +153,7 @@ export class WorkWorld extends VirtualTime {
         read: ({ partition }, offset) => this.read(partition, offset),
         lostRanges: () => Promise.resolve([]),
         readRanges: ({ partition }, ranges) => this.readRanges(partition, ranges),
-        identitiesSince: () => Promise.resolve(new Set()),
+        identitiesSince: () => Promise.resolve(this.storedLetters),
         sendDeadLetter: ({ partition }, { group }, { offset }) => {
           if (this.refuses(group, offset)) {
             return Promise.reject(new TrilogError("message_too_large", "Cannot copy: test"));
