@@ -41,6 +41,7 @@ import * as brokerRegistrations from "../../lib/protocol/registrations/broker_me
 import * as managerRegistrations from "../../lib/protocol/registrations/manager_methods.ts";
 import { JournalDisk } from "../consensus/storage/journal_disk.ts";
 import { batchWith } from "../protocol/batch/support.ts";
+import { HIGHEST_LEVEL } from "../../lib/base/levels.ts";
 import type { Target } from "./fuzz.ts";
 
 function ofBytes(name: string, seed: Uint8Array, decode: (bytes: Uint8Array) => unknown): Target {
@@ -80,8 +81,8 @@ const attempts = new LoginAttempts(systemClock);
 const admission = { keys: clusterKeys(""), anonymous: true, users: noUsers, attempts };
 const newAcceptor = () => new AcceptHandshake(policy, admission, "127.0.0.1:1");
 const policy = clientPolicy("fuzz", userCredential("fuzz", "password"), () => "0123456789abcdef");
-const HELLO = ["trilog", 4, 1, "nonce", "fuzz", null];
-const CHALLENGE = ["trilog", 4, null, "nonce", new Uint8Array(16), 4_096];
+const HELLO = ["trilog", 4, 1, `nonce.level${HIGHEST_LEVEL}`, "fuzz", null];
+const CHALLENGE = ["trilog", 4, null, `nonce.level${HIGHEST_LEVEL}`, new Uint8Array(16), 4_096];
 
 const handshakes: readonly Target[] = [
   ofBytes("hello", pack(HELLO), (bytes) => newAcceptor().receive(bytes)),

@@ -19,7 +19,9 @@ import {
   groupRequestMethod,
   type Method,
 } from "../../lib/protocol/mod.ts";
-import type { Clock } from "../../lib/base/time/clock.ts";
+import type { PermissionGate } from "../../lib/manager/gate.ts";
+import { coordinatorPartitionOf } from "../../lib/client/connection/coordinators.ts";
+import { type Clock, sleep } from "../../lib/base/time/clock.ts";
 import type { MetadataView } from "../../lib/manager/metadata/state.ts";
 import type { RequestOptions } from "../../lib/client/connection/access.ts";
 
@@ -27,8 +29,11 @@ import type { RequestOptions } from "../../lib/client/connection/access.ts";
 interface ManagersWorld {
   readonly clock: Clock;
   readonly state: MetadataView;
+  readonly gate: PermissionGate;
+  readonly replicationMs: number;
+  readonly logTimeAheadMs: number;
   /** Sends a request to the leader of the managers. */
-  call<Request, Reply>(method: Method<Request, Reply>, request: Request): Promise<Reply>;
+  callAsPeer<Request, Reply>(method: Method<Request, Reply>, request: Request): Promise<Reply>;
 }
 
 interface CoordinatorPartition {
@@ -43,9 +48,11 @@ interface CoordinatorPartition {
 export class InstantCoordinators implements CoordinatorAccess {
   readonly coordinatorPartitions = new Map<number, CoordinatorPartition>();
   readonly managers: CoordinatorAccess["managers"];
+  /** The size of the largest command so far, in bytes. */
+  longestCommand = 0;
 
   constructor(private readonly fixture: ManagersWorld) {
-    this.managers = { request: (method, request) => fixture.call(method, request) };
+    this.managers = { request: (method, request) => fixture.callAsPeer(method, request) };
   }
 
   askServer(address: string): Promise<never> {
@@ -81,6 +88,16 @@ export class InstantCoordinators implements CoordinatorAccess {
     return this.coordinatorPartitions.get(number) ?? this.elect(number);
   }
 
+  /** Returns the groups in the coordinator partition of a group. */
+  stateBeside(group: string) {
+    return this.of(coordinatorPartitionOf(group)).machine.members;
+  }
+
+  /** Gives the coordinator partition of a group a new leader, which notices changes of its state. */
+  failOver(group: string): void {
+    this.elect(coordinatorPartitionOf(group));
+  }
+
   /** Gives a coordinator partition a new leader. */
   elect(number: number): CoordinatorPartition {
     const { fixture } = this;
@@ -104,24 +121,26 @@ export class InstantCoordinators implements CoordinatorAccess {
       epoch: 1,
       term,
       isOver: () => this.coordinatorPartitions.get(number) !== coordinatorPartition,
-      logTimeMs: () => fixture.clock.wallMs(),
+      logTimeMs: () => fixture.clock.wallMs() + fixture.logTimeAheadMs,
       barrier: () => Promise.resolve(),
-      propose: (command) => {
+      propose: async (command) => {
+        this.longestCommand = Math.max(this.longestCommand, command.length);
+        if (fixture.replicationMs > 0) await sleep(fixture.clock, fixture.replicationMs);
         if (coordinatorPartition.remainingEntries-- <= 0) {
-          return Promise.reject(new TrilogError("outcome_unknown", "Cannot tell: test"));
+          throw new TrilogError("outcome_unknown", "Cannot tell: test");
         }
         const { term } = this.coordinatorPartitions.get(number)!;
         const context = {
           index: ++coordinatorPartition.index,
           term,
-          timeMs: fixture.clock.wallMs(),
+          timeMs: fixture.clock.wallMs() + fixture.logTimeAheadMs,
           level: HIGHEST_LEVEL,
         };
-        return Promise.resolve({ response: machine.apply(command, context) });
+        return { response: machine.apply(command, context) };
       },
       managers: this.managers,
-      requireConsume: () => {},
-      mayConsume: () => true,
+      requireConsume: (call, topic) => fixture.gate.require(call, "consume", topic),
+      mayConsume: (call, topic) => fixture.gate.allows(call, "consume", topic),
     });
     this.coordinatorPartitions.set(number, coordinatorPartition);
     return coordinatorPartition;
@@ -130,4 +149,14 @@ export class InstantCoordinators implements CoordinatorAccess {
   stop(): void {
     for (const { keeper } of this.coordinatorPartitions.values()) keeper.stop();
   }
+}
+
+/** Returns names of groups that share the coordinator partition of the group `g`. */
+export function namesBesideG(count: number, prefix = "g"): string[] {
+  const names: string[] = [];
+  for (let at = 0; names.length < count; at += 1) {
+    const name = `${prefix}${at}`;
+    if (coordinatorPartitionOf(name) === coordinatorPartitionOf("g")) names.push(name);
+  }
+  return names;
 }

@@ -31,11 +31,11 @@ export function assignmentOf(...partitions: number[]): Uint8Array {
 }
 
 export class KafkaMembers {
-  constructor(readonly managers = new Managers()) {}
+  constructor(readonly managers = new Managers(undefined, undefined, 0, true)) {}
 
-  /** Starts the managers at feature level 1, at which they coordinate groups. */
-  static async start(managers = new Managers()): Promise<KafkaMembers> {
-    managers.level = 1;
+  static async start(
+    managers = new Managers(undefined, undefined, 0, true),
+  ): Promise<KafkaMembers> {
     await managers.advance(1_000);
     await managers.register("b1", "b2", "b3");
     await managers.createTopic("t", "m1", 6);
@@ -44,6 +44,10 @@ export class KafkaMembers {
 
   [Symbol.dispose](): void {
     this.managers.stop();
+  }
+
+  get coordinators() {
+    return this.managers.coordinatorPartitions!;
   }
 
   member(id: string, more: Partial<Member> = {}): Member {

@@ -47,7 +47,7 @@ export class Managers {
   /** The authenticated identity of callers. */
   principal: Principal = { kind: "peer" };
   term = 1;
-  /** The feature level. Managers coordinate groups only at level 1. */
+  /** The feature level at which commands are applied. */
   level = HIGHEST_LEVEL;
   /** Whether the leader's no-op is committed. */
   readReady = true;
@@ -67,7 +67,7 @@ export class Managers {
   signal: AbortSignal | null = null;
   /** The name of a manager that applies commands only when it has to pass a read barrier. */
   lagging: string | null = null;
-  /** The coordinator partitions, which coordinate groups from feature level 2 on. */
+  /** The coordinator partitions. */
   readonly coordinatorPartitions: InstantCoordinators | null;
   private readonly unapplied: (() => void)[] = [];
   private index = 0;
@@ -105,17 +105,18 @@ export class Managers {
     return this.servers.get("m1")!.machine.state;
   }
 
+  get gate() {
+    return this.servers.get("m1")!.manager["gate"];
+  }
+
+  /** Sends a request as a broker does, whoever the test's caller is. */
+  callAsPeer<Request, Reply>(method: Method<Request, Reply>, request: Request): Promise<Reply> {
+    return this.call(method, request, undefined, { kind: "peer" });
+  }
+
   /** Advances the clock and runs all timers that become due. */
   async advance(durationMs: number): Promise<void> {
     await this.clock.settle(sleep(this.clock, durationMs));
-  }
-
-  /**
-   * Makes all managers notice the groups that a test has inserted into their states, by restoring
-   * each state from a snapshot.
-   */
-  reloadGroups(): void {
-    for (const { machine } of this.servers.values()) machine.restore(machine.snapshot());
   }
 
   elect(name: string | null): void {
@@ -131,11 +132,12 @@ export class Managers {
     method: Method<Request, Reply>,
     request: Request,
     name: string = this.leader ?? "m1",
+    principal: Principal = this.principal,
   ): Promise<Reply> {
     const call = {
       deadlineMs: 30 * second,
       method: method.name,
-      principal: this.principal,
+      principal,
       from: "test:1",
       signal: this.signal ?? new AbortController().signal,
     } as Call;
@@ -299,14 +301,9 @@ export function heartbeatRequest(
   };
 }
 
-/**
- * Returns managers with three brokers at feature level 1, at which they coordinate groups
- * themselves.
- */
-export async function levelOneManagers(): Promise<Managers> {
-  const managers = await managersWith(3);
-  managers.level = 1;
-  return managers;
+/** Returns managers with three brokers and with coordinator partitions. */
+export function managersWithGroups(): Promise<Managers> {
+  return managersWith(3, undefined, true);
 }
 
 /** Returns managers with an initialised cluster and the registered brokers b1 to bN. */

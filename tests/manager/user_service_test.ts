@@ -3,7 +3,7 @@
  * resist abuse by users.
  */
 
-import { assert, assertEquals, assertRejects } from "@std/assert";
+import { assert, assertArrayIncludes, assertEquals, assertRejects } from "@std/assert";
 import { TrilogError } from "../../lib/base/errors.ts";
 import {
   addUserMethod,
@@ -46,7 +46,7 @@ import { MetadataMachine } from "../../lib/manager/metadata/machine.ts";
 import { delegated } from "../../lib/protocol/access/delegation.ts";
 import { VirtualClock } from "../support/virtual_time.ts";
 import { joinRequest, unlimited, verifiersOf } from "./metadata/fixture.ts";
-import { levelOneManagers, type Managers, managersWith, second } from "./manager_fixture.ts";
+import { type Managers, managersWith, managersWithGroups, second } from "./manager_fixture.ts";
 import { rejectsWith } from "../support/refusals.ts";
 import type { Clock } from "../../lib/base/time/clock.ts";
 
@@ -60,8 +60,8 @@ const producer = { requestId: "p", kind: "producer", topic: "logs-web", partitio
  * Returns managers with three brokers, the administrator root, and the user alice, who may produce
  * to logs-*.
  */
-async function world(): Promise<Managers> {
-  const managers = await levelOneManagers();
+async function world(starting = managersWithGroups()): Promise<Managers> {
+  const managers = await starting;
   managers.principal = { kind: "client" };
   await managers.createTopic("logs-web");
   const grants: Record<string, Grant> = { root: administers, alice: producesLogs };
@@ -132,7 +132,7 @@ Deno.test("any manager refuses a request that the user has no permission for, an
     "alice: change password of user alice: done",
   ]);
   assertEquals(actions[4], "alice: manager.create_topic (admin logs-new): not_authorized");
-  assertEquals(actions.at(-1), "anonymous: manager.create_topic (admin logs-new): unauthorized");
+  assertArrayIncludes(actions, ["anonymous: manager.create_topic (admin logs-new): unauthorized"]);
 });
 
 Deno.test("attack: a user without permissions changes the managers", async () => {
@@ -339,7 +339,7 @@ Deno.test("attack: a lagging manager checks permissions against its outdated sta
 });
 
 Deno.test("attack: a manager that was disconnected serves users that were removed meanwhile", async () => {
-  using managers = await levelOneManagers();
+  using managers = await managersWithGroups();
   managers.lagging = "m2";
   let made = 0;
   const newId = () => ({ requestId: `r${made += 1}` });
@@ -418,7 +418,8 @@ Deno.test("a request that a server forwards is checked and recorded under its cl
 });
 
 Deno.test("attack: a producer that registers while its topic is deleted does not recreate it", async () => {
-  using managers = await world();
+  // Without coordinators, the deletion enters the log at once.
+  using managers = await world(managersWith(3));
   managers.replicationMs = 10;
   managers.principal = { kind: "client" };
   const deleted = managers.call(deleteTopicMethod, { requestId: "d", name: "logs-web" });

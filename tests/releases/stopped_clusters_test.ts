@@ -4,6 +4,7 @@
  */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
+import { walkSync } from "@std/fs";
 import { join } from "@std/path";
 import { SERVED_LEVEL } from "../../lib/base/levels.ts";
 import { SmallDisk } from "../../lib/verify/chaos/small_disk.ts";
@@ -39,8 +40,9 @@ function withRelease(release, test) {
 
 /** Waits until a server has written the tail, which no follower can receive. */
 function awaitTail(directory) {
-  const grep = new Deno.Command("grep", { args: ["-rqa", TAIL, directory] });
-  return eventually("the uncommitted tail", () => grep.outputSync().success);
+  const hasTail = ({ path }) => new TextDecoder().decode(Deno.readFileSync(path)).includes(TAIL);
+  const options = { includeDirs: false, skip: [/(spare|reserve)$/] };
+  return eventually("the uncommitted tail", () => walkSync(directory, options).some(hasTail));
 }
 
 async function startQueue(harness, topic) {

@@ -10,9 +10,12 @@ import { surfaceOf } from "../releases/surface.ts";
 const ROOT = join(import.meta.dirname!, "../..");
 const present = new Set(await surfaceOf(ROOT));
 
+/** The manual of the release does not show these names, and the upgrade notes list them. */
+const WITHDRAWN = /^flag consume --on-(out-of-range|behind=error)/;
+
 /** releases/stored_checks.ts checks the metrics. */
 function isThere(line: string): boolean {
-  return line.startsWith("metric ") || present.has(line);
+  return line.startsWith("metric ") || WITHDRAWN.test(line) || present.has(line);
 }
 
 Deno.test(`the public interface of the previous release still exists`, () => {

@@ -326,12 +326,10 @@ export class NativeGroupCoordinator {
   }
 
   private requireCapacity(request: JoinGroupRequest): void {
-    const { state } = this.options.machine;
     const { group } = request;
     if (this.hasCapacity(group, sizeOf(request))) return;
-    const owner = state.groupsShare === 1 ? "the managers have" : "the coordinator has";
     const message =
-      `Cannot join group ${group}: ${owner} reached the memory limit for group members`;
+      `Cannot join group ${group}: the coordinator has reached the memory limit for group members`;
     throw new TrilogError("too_many_groups", message);
   }
 

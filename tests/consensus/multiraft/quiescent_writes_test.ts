@@ -48,6 +48,8 @@ function dropNotices({ host }: Node): void {
 Deno.test("occasional writes wake no replica, and all apply and mark them within a second", async () => {
   const groups = Array.from({ length: 20 }, (_, at) => `g${at}`);
   const { cluster } = await quiescentCluster({ groups });
+  // A log gets one mark a second, and quiescing has taken one.
+  await cluster.run(2_000);
   const hasWoken = watchWaking(cluster);
   const unmarked = new Set(cluster.nodes.flatMap(({ host }) => [...host.replicas()]));
   for (let count = 1; count <= 3; count += 1) {

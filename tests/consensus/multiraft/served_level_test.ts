@@ -2,7 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { utf8 } from "../../../lib/base/encoding/bytes.ts";
-import { levelOf, SERVED_LEVEL } from "../../../lib/base/levels.ts";
+import { SERVED_LEVEL } from "../../../lib/base/levels.ts";
 import { FIRST_LEVEL } from "../../../lib/base/stored_levels.ts";
 import {
   jointMembership,
@@ -12,13 +12,14 @@ import {
 import { membershipOf } from "../storage/fixtures.ts";
 import { TestCluster } from "./cluster.ts";
 
-/** Calls `use` in the turn in which a replica has become the leader. */
+/** Calls `use` right after the turn in which a replica has become the leader. */
 async function atElection(size, use) {
   const cluster = new TestCluster(size, ["g"], 1, { level: FIRST_LEVEL });
   let result;
   for (const node of cluster.nodes) {
     const replica = cluster.replica(node);
-    replica.onLeaderKnown = () => result ??= replica.isLeader ? use(replica) : undefined;
+    replica.onLeaderKnown = () =>
+      result ??= replica.isLeader ? Promise.resolve(replica).then(use) : undefined;
   }
   await cluster.until("an election", () => result !== undefined);
   return { cluster, result: await cluster.settle(result) };

@@ -325,7 +325,7 @@ for (const [what, changes, code] of refusals) {
   });
 }
 
-const HELLO: readonly Packable[] = ["trilog", 4, 0, "nonce", "b", null];
+const HELLO: readonly Packable[] = ["trilog", 4, 0, `nonce.level${HIGHEST_LEVEL}`, "b", null];
 const wrongHellos: readonly [string, Packable, string][] = [
   ["another magic", HELLO.with(0, "kafka"), "bad_handshake"],
   ["another magic and version", HELLO.with(0, 7).with(1, 9), "bad_handshake"],
@@ -395,69 +395,11 @@ Deno.test("the dialler too refuses a superseded, rolled-back or foreign acceptor
   assertEquals([refusal?.code, refusedByPeer], ["rolled_back", false]);
 });
 
-interface FirstHello {
-  readonly token?: string;
-  readonly cluster?: string | null;
-  readonly role?: number;
-  readonly to?: string | null;
-}
-
-/**
- * Performs the handshake of a first-release client. Returns the refusal code or the principal, and
- * the last frame.
- */
-async function firstHello(
-  asked: FirstHello,
-  admission: Partial<Admission> = {},
-): Promise<[string, Packable]> {
-  const accept = acceptorOf({ acceptor: policyOf({ name: "b1" }), admission });
-  const { token = "secret", cluster = null, role = 1, to = null } = asked;
-  const replica = role === 0 ? "r2" : null;
-  const frame = ["trilog", 1, cluster, replica, "produce", role, 0, token, to];
-  try {
-    const step = await accept.receive(pack(frame));
-    if (!("identity" in step)) throw new Error("the first release knows no challenge");
-    assertEquals(step.identity.isOfFirstRelease, true);
-    return [step.identity.principal.kind, accept.response(null)];
-  } catch (thrown) {
-    if (!(thrown instanceof TrilogError)) throw thrown;
-    return [thrown.code, accept.response(thrown)];
-  }
-}
-
-Deno.test("a client of the first release is let in by the cluster's token, or where none is needed", async () => {
-  const welcome = ["trilog", 1, null, "c1", "r1", "b1", 3];
-  assertEquals(await firstHello({}), ["client", welcome]);
-  assertEquals(await firstHello({ cluster: "c1", to: "r1" }), ["client", welcome]);
-  assertEquals(await firstHello({ token: "" }, { anonymous: true }), ["anonymous", welcome]);
-});
-
-Deno.test("a first-release client is refused in its own format, without revealing the server's identity", async () => {
-  const users = { ready: true, required: true, find: () => null };
-  const refusals: [string, FirstHello, Partial<Admission>?][] = [
-    ["unauthorized", { token: "guess" }],
-    ["unauthorized", { token: "" }],
-    ["unauthorized", { token: "" }, { anonymous: true, users }],
-    ["wrong_cluster", { cluster: "c2" }],
-  ];
-  for (const [code, asked, changes] of refusals) {
-    const [refusal, answer] = await firstHello(asked, changes);
-    assertEquals(refusal, code);
-    assertEquals((answer as Packable[]).toSpliced(2, 1), ["trilog", 1, null, null, "", 0]);
-  }
-  const [moved, answer] = await firstHello({ to: "r7" });
-  assertEquals([moved, (answer as Packable[])[4]], ["wrong_replica", "r1"]);
-});
-
-Deno.test("a first-release client is told to retry while a restarted server loads the users", async () => {
-  const users = { ready: false, required: false, find: () => null };
-  assertEquals((await firstHello({ token: "" }, { anonymous: true, users }))[0], "unavailable");
-  assertEquals((await firstHello({ token: "" }, { anonymous: false, users }))[0], "unauthorized");
-  assertEquals((await firstHello({}, { anonymous: true, users }))[0], "client");
-});
-
-Deno.test("servers of the first release are refused", async () => {
-  assertEquals((await firstHello({ role: 0 }))[0], "unsupported_version");
+Deno.test("the first release's hello is refused", async () => {
+  const accept = acceptorOf({ acceptor: policyOf({ name: "b1" }) });
+  const hello = pack(["trilog", 1, null, null, "produce", 1, 0, "secret", null]);
+  const refusal = await accept.receive(hello).catch((thrown) => thrown);
+  assertEquals(refusal.code, "unsupported_version");
 });
 
 Deno.test("addresses are read and written, IPv6 in brackets", () => {

@@ -35,6 +35,7 @@ import type { Sockets } from "../../../lib/consensus/net/socket.ts";
 import type { PeerHandler } from "../../../lib/consensus/net/transport.ts";
 import type { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
+import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { ClusterTime } from "../../../lib/consensus/multiraft/time/cluster_time.ts";
 
 export const LOOPBACK = "127.0.0.1:0";
@@ -372,7 +373,10 @@ export function rawListener(): Deno.TcpListener & { readonly address: string } {
 
 /** Returns the handshake frames of an anonymous client, with optional changes to their fields. */
 export function hello(changes: HelloChanges = {}): Packable[] {
-  const fields = Object.assign(["trilog", 4, 1, "nonce", "raw", null], changes.hello);
+  const fields = Object.assign(
+    ["trilog", 4, 1, `nonce.level${HIGHEST_LEVEL}`, "raw", null],
+    changes.hello,
+  );
   const identity = Object.assign([null, null, 0, null], changes.identity);
   return [fields, [pack(identity), null]];
 }

@@ -377,16 +377,13 @@ Deno.test("a client that was stalled past a deadline reads a waiting response be
   assertEquals(await client.call(node.address, "slow", null, { deadlineMs: 300 }), "answer");
 });
 
-test("a subcode reaches the caller, and the message stands in only for a missing one", async ({ node, call }) => {
+test("a subcode reaches the caller, unless it is of a later release", async ({ node, call }) => {
   node.rpc.handle("refuse", ([message, subcode]) => {
     throw new TrilogError("invalid_membership", message, { subcode: subcode ?? undefined });
   });
   const received = async (...sent) => (await assertRejects(() => call("refuse", sent))).subcode;
-  const released = "Cannot remove n1: no member has that name";
   assertEquals(await received("Cannot remove n1: it is gone", "member_absent"), "member_absent");
-  assertEquals(await received(released, null), "member_absent");
-  assertEquals(await received(`${released}; add it first`, null), undefined);
-  assertEquals(await received(released, "of_a_later_release"), undefined);
+  assertEquals(await received("Cannot remove n1: it is gone", "of_a_later_release"), undefined);
 });
 
 test("each error arrives with its own phrases, whether or not it has a subcode", async ({ node, call }) => {

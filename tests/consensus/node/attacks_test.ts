@@ -13,6 +13,7 @@ import { clientToken, tokenCredential } from "../../../lib/consensus/net/handsha
 import { PROPOSE_METHOD } from "../../../lib/consensus/node/group_service.ts";
 import { encodeFrames, newClient, RawSocket } from "../net/helpers.ts";
 import { Nodes } from "./nodes.ts";
+import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 
 const TOKEN = "the secret of this cluster";
@@ -26,7 +27,10 @@ Deno.test("attack: a process at a dead node's port ends the other nodes", async 
   const refusal = errorToWire(new TrilogError("superseded", "Cannot admit you"));
   const forged = [
     encodeFrames(["trilog", 4, refusal, "", null, 0]),
-    encodeFrames(["trilog", 4, null, "nonce", new Uint8Array(0), 0], [pack([refusal]), null]),
+    encodeFrames(["trilog", 4, null, `nonce.level${HIGHEST_LEVEL}`, new Uint8Array(0), 0], [
+      pack([refusal]),
+      null,
+    ]),
     encodeFrames(["trilog", 2, refusal, null, null, "", 0]),
   ];
   let heard = "";

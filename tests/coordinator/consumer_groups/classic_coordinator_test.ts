@@ -9,6 +9,7 @@ import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import {
   clusterStatusMethod,
+  COORDINATOR_PARTITIONS,
   deleteGroupMethod,
   describeGroupMethod,
   joinGroupMethod,
@@ -16,10 +17,8 @@ import {
   leaveGroupMethod,
   reserveGenerationMethod,
 } from "../../../lib/protocol/mod.ts";
-import type {
-  ConsumerGroup,
-  KafkaGroup,
-} from "../../../lib/manager/metadata/groups/group_records.ts";
+import { shareOf } from "../../../lib/manager/metadata/groups/group_state.ts";
+import { namesBesideG } from "../../manager/instant_coordinators.ts";
 import { assignmentOf, KafkaMembers, type Member } from "../../manager/kafka_group_fixture.ts";
 import { second } from "../../manager/manager_fixture.ts";
 import { processorMs } from "../../support/processor_time.ts";
@@ -66,49 +65,49 @@ Deno.test("a new member makes the others rejoin in a later generation", async ()
   assertEquals(await members.standing(a), ["illegal_generation", "illegal_generation"]);
 });
 
-Deno.test("the partitions of a member that left go to the others, even if the manager then dies", async () => {
+Deno.test("the partitions of a member that left go to the others, even if the coordinator then dies", async () => {
   using members = await KafkaMembers.start();
   const [a, b, c] = await stable(members, "abc");
   assertEquals(await members.together([c.leave()]), ["none"]);
-  members.managers.elect("m2");
+  members.coordinators.failOver("g");
   const refusals = await members.together([a.heartbeat(), c.heartbeat(), c.leave()]);
   assertEquals(refusals, ["rebalance_in_progress", "unknown_member", "unknown_member"]);
   await members.together([a.joinAndSync(), b.joinAndSync()]);
   assertEquals((await members.view()).members.map(({ id }) => id), ["a", "b"]);
 });
 
-Deno.test("waiting joins continue at the next manager", async () => {
+Deno.test("waiting joins continue at the next coordinator", async () => {
   using members = await KafkaMembers.start();
   const [a, b] = await stable(members, "ab");
   const c = members.member("c");
   const joining = [c.join(), a.join()];
   await members.managers.advance(500);
-  members.managers.elect("m3");
+  members.coordinators.failOver("g");
   await members.managers.advance(500);
   const joined = await members.together([...joining, b.join()]);
   assertEquals(new Set(joined.map(({ generation }) => generation)).size, 1);
   assertEquals(joined[1].members.length, 3);
 });
 
-Deno.test("the next manager gives the same responses as the one that died", async () => {
+Deno.test("the next coordinator gives the same responses as the one that died", async () => {
   using members = await KafkaMembers.start();
   const [a, b] = [members.member("a"), members.member("b")];
   const first = await members.together([a.join(), b.join()]);
-  members.managers.elect("m2");
+  members.coordinators.failOver("g");
   assertEquals(await members.together([a.join(), b.join()]), first);
   const given = { a: assignmentOf(0), b: assignmentOf(1) };
   await members.together([a.sync(given)]);
-  members.managers.elect("m3");
+  members.coordinators.failOver("g");
   const [again, late] = await members.together([a.sync({ a: assignmentOf(5) }), b.sync()]);
   assertEquals([again.assignment, late.assignment], [given.a, given.b]);
   assertEquals(await members.together([a.heartbeat(), b.heartbeat(true)]), ["none", "none"]);
 });
 
-Deno.test("a member without heartbeats is expelled after its session timeout, also by a new manager", async () => {
+Deno.test("a member without heartbeats is expelled after its session timeout, also by a new coordinator", async () => {
   using members = await KafkaMembers.start();
   const [a, b] = await stable(members, "ab");
-  for (const leader of ["m1", "m2"]) {
-    if (leader !== members.managers.leader) members.managers.elect(leader);
+  for (const failsOver of [false, true]) {
+    if (failsOver) members.coordinators.failOver("g");
     for (let beat = 0; beat < 3; beat += 1) {
       await members.managers.advance(3 * second);
       assertEquals(await members.heartbeats(a), ["none"]);
@@ -176,19 +175,19 @@ Deno.test("a member with another protocol is refused, whichever joined first", a
 Deno.test("a group beyond the cluster's limit is refused, and its client does not wait for it", async () => {
   using members = await KafkaMembers.start();
   await stable(members, "a");
-  for (const { machine } of members.managers.servers.values()) {
-    const groups = machine.state.groups as Map<string, ConsumerGroup>;
-    const group = groups.get("g")!;
-    while (groups.size < limits.groups) groups.set(`g${groups.size}`, group);
-  }
-  const [late] = await members.together([members.member("b", { group: "late" }).join()]);
+  const { groups } = members.coordinators.stateBeside("g");
+  const group = groups.get("g")!;
+  while (groups.size < limits.groups) groups.set(`g${groups.size}`, group);
+  const [late] = await members.together([
+    members.member("b", { group: namesBesideG(1, "late")[0] }).join(),
+  ]);
   assertEquals(late.refusal, "group_full");
 });
 
 Deno.test("attack: many large groups, of which each is within its limit", async () => {
   using members = await KafkaMembers.start();
   const [a] = await stable(members, "a");
-  const groups = members.managers.state.kafkaGroups as Map<string, KafkaGroup>;
+  const groups = members.coordinators.stateBeside("g").kafkaGroups;
   const [{ joined }] = groups.get("g")!.members;
   const assignment = new Uint8Array(limits.kafkaGroupBytes);
   for (let bytes = 0; bytes < limits.groupsBytes; bytes += assignment.length) {
@@ -206,22 +205,26 @@ Deno.test("attack: many large groups, of which each is within its limit", async 
   for (let at = 0; at < 300; at += 1) {
     groups.set(`g${at}`, { ...model, name: `g${at}`, members: Array(512).fill(tiny) });
   }
-  const late = members.member("b", { group: "late", metadata: "x".repeat(100_000) });
+  const late = members.member("b", {
+    group: namesBesideG(1, "late")[0],
+    metadata: "x".repeat(100_000),
+  });
   assertEquals((await members.together([late.join()]))[0].refusal, "group_full");
 });
 
 Deno.test("attack: large groups are formed at the same time", async () => {
   using members = await KafkaMembers.start();
   const [a] = await stable(members, "a");
-  const groups = members.managers.state.kafkaGroups as Map<string, KafkaGroup>;
+  const state = members.coordinators.stateBeside("g");
+  const groups = state.kafkaGroups;
   const [{ joined }] = groups.get("g")!.members;
   const kept = { joined, assignment: new Uint8Array(2 ** 20) };
-  for (let at = 0; at < 60; at += 1) {
+  for (let at = 0; at < shareOf(state, limits.groupsBytes) / 2 ** 20 - 4; at += 1) {
     groups.set(`g${at}`, { ...groups.get("g")!, name: `g${at}`, members: [kept] });
   }
   const metadata = "x".repeat(200_000);
-  const join = (at: number) => members.member("b", { group: `new${at}`, metadata }).join();
-  const joins = await members.together(Array.from({ length: 40 }, (_, at) => join(at)));
+  const join = (group: string) => members.member("b", { group, metadata }).join();
+  const joins = await members.together(namesBesideG(40, "new").map(join));
   const formed = joins.filter(({ refusal }) => refusal === "none").length;
   assert(formed > 10 && formed < 25, `${formed} groups`);
   assertEquals(await members.heartbeats(a), ["none"]);
@@ -267,7 +270,9 @@ Deno.test("a large description of groups is built in its own event-loop turn", a
   const metadata = "x".repeat(100_000);
   await members.together([members.member("b", { group: "large", metadata }).join()]);
   assertEquals(await turnsFor(["large"]), 3);
-  assertEquals(await turnsFor(null), 3);
+  // The first list starts the other coordinators.
+  await turnsFor(null);
+  assertEquals(await turnsFor(null), 3 * COORDINATOR_PARTITIONS);
 });
 
 Deno.test("members of a large group rejoin as fast as they first joined", async () => {
@@ -295,7 +300,7 @@ Deno.test("members of a large group rejoin as fast as they first joined", async 
 Deno.test("attack: commits from outside a group fill the table of request ids", async () => {
   using members = await KafkaMembers.start();
   const { managers } = members;
-  const { requests } = managers.servers.get("m1")!.machine.state;
+  const { requests } = members.coordinators.stateBeside("g");
   const before = requests.size;
   const reserve = (requestId: string) =>
     managers.ask(reserveGenerationMethod, { requestId, group: "g", topic: "t" });

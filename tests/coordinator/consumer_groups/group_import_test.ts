@@ -14,6 +14,7 @@ import {
   leaveGroup,
 } from "../../../lib/manager/metadata/migrations/single_member_commands.ts";
 import {
+  addUserMethod,
   createCoordinatorTopicMethod,
   deleteGroupMethod,
   describeGroupMethod,
@@ -26,18 +27,32 @@ import {
 } from "../../../lib/protocol/mod.ts";
 import { KafkaMembers } from "../../manager/kafka_group_fixture.ts";
 import { Managers, second } from "../../manager/manager_fixture.ts";
-import { joining, joinRequest } from "../../manager/metadata/fixture.ts";
+import { joining, joinRequest, verifiersOf } from "../../manager/metadata/fixture.ts";
 import { CoordinatorLog } from "./coordinator_log.ts";
 
 const nativeJoin = (member: string) => joinRequest(member, { group: "own" });
 const consistency = "linearizable";
 
-/**
- * Returns a cluster at feature level 1 with three brokers and a topic `t`, whose groups have not
- * been imported yet.
- */
+/** Returns a cluster with three brokers and a topic `t`, and without coordinator partitions. */
 async function beforeImport(): Promise<Managers> {
   return (await KafkaMembers.start(new Managers(undefined, undefined, 60 * second, true))).managers;
+}
+
+/** Returns the same, but its managers store the groups that `use` has made, as at feature level 1. */
+async function withStoredGroups<Made>(use: (managers: Managers) => Promise<Made>) {
+  using original = await beforeImport();
+  const made = await use(original);
+  const managers = await beforeImport();
+  const partitions = [...original.coordinatorPartitions!.coordinatorPartitions.values()];
+  for (const { machine: { state } } of managers.servers.values()) {
+    for (const { machine: { members } } of partitions) {
+      for (const [name, group] of members.groups) state.groups.set(name, group);
+      for (const [name, group] of members.kafkaGroups) state.kafkaGroups.set(name, group);
+    }
+    const generations = [...state.groups.values()].map(({ generation }) => generation);
+    state.counters.set("generation", Math.max(...generations) + 1);
+  }
+  return { managers, made };
 }
 
 /** Sends a heartbeat without releases for a native member, and returns its assignment. */
@@ -49,17 +64,23 @@ function heartbeat(managers: Managers, member: string): Promise<GroupAssignment>
 
 Deno.test("live members survive the import, whenever the coordinator dies during it", async () => {
   for (let capacity = 0; capacity < 5; capacity += 1) {
-    using managers = await beforeImport();
-    const kafka = new KafkaMembers(managers).member("k");
-    const assigned = await managers.clock.settle(kafka.joinAndSync());
-    await managers.ask(joinGroupMethod, nativeJoin("a"));
-    const reserved = { requestId: "r", group: "empty", topic: "t" };
-    const { generation } = await managers.ask(reserveGenerationMethod, reserved);
-    const before = await heartbeat(managers, "a");
+    const stored = await withStoredGroups(async (managers) => {
+      const member = new KafkaMembers(managers).member("k");
+      const assigned = await managers.clock.settle(member.joinAndSync());
+      await managers.ask(joinGroupMethod, nativeJoin("a"));
+      const reserved = { requestId: "r", group: "empty", topic: "t" };
+      const { generation } = await managers.ask(reserveGenerationMethod, reserved);
+      return { member, assigned, generation, before: await heartbeat(managers, "a") };
+    });
+    using managers = stored.managers;
+    const { member, assigned, generation, before } = stored.made;
+    const kafka = new KafkaMembers(managers).member("k", {
+      generation: member.generation,
+      isNew: false,
+    });
     const listed = await managers.ask(listGroupsMethod, { consistency });
     assertEquals(listed.groups.map(({ name }) => name), ["empty", "g", "own"]);
 
-    managers.level = 2;
     for (const group of ["own", "g", "empty"]) {
       managers.coordinatorPartitions!.of(coordinatorPartitionOf(group)).remainingEntries = capacity;
     }
@@ -85,49 +106,15 @@ Deno.test("live members survive the import, whenever the coordinator dies during
   }
 });
 
-Deno.test("a heartbeat that is waiting at a manager during the import does not end the membership", async () => {
-  using managers = await beforeImport();
-  await managers.ask(joinGroupMethod, nativeJoin("a"));
-  const before = await heartbeat(managers, "a");
-  const { generation } = before;
-  const request = { group: "own", member: "a", generation, released: [], instance: null };
-  const held = managers.call(groupHeartbeatMethod, { ...request, maxWaitMs: 8 * second });
-  const refusal = assertRejects(() => held, TrilogError);
-  await managers.advance(second);
-  managers.level = 2;
-  await managers.ask(createCoordinatorTopicMethod, { topics: ["t"] });
-  await managers.ask(listGroupsMethod, { consistency });
-  const { code, retryable } = await managers.clock.settle(refusal);
-  assertEquals(managers.state.groups.size, 0, "managers have forgotten the group");
-  assertEquals([code, retryable], ["unavailable", true]);
-  assertEquals(await heartbeat(managers, "a"), before);
-});
-
-Deno.test("a request in flight while the feature level rises is executed once", async () => {
-  using managers = await beforeImport();
-  const reset = { requestId: "r", group: "g", topic: "t" };
-  await managers.ask(reserveGenerationMethod, reset);
-  const removal = { requestId: "d", group: "g" };
-  const response = await managers.ask(deleteGroupMethod, removal);
-  managers.level = 2;
-  await managers.advance(second);
-  assertEquals(await managers.ask(deleteGroupMethod, removal), response, "its answer was lost");
-  // The command enters the log after the entry that raises the feature level.
-  managers.level = 1;
-  managers.replicationMs = 50;
-  const late = managers.call(joinGroupMethod, nativeJoin("a"));
-  await managers.advance(20);
-  managers.level = 2;
-  const refused = await assertRejects(() => managers.clock.settle(late), TrilogError);
-  assert(refused.retryable);
-  await managers.clock.settle(new KafkaMembers(managers).ask(joinGroupMethod, nativeJoin("a")));
-  assertEquals((await heartbeat(managers, "a")).partitions.length, 6);
-});
-
 Deno.test("an administrative operation at a coordinator is recorded once in the managers' audit log", async () => {
   using managers = await beforeImport();
-  managers.level = 2;
   await managers.ask(createCoordinatorTopicMethod, { topics: ["t"] });
+  const root = {
+    user: "root",
+    verifiers: verifiersOf(1),
+    grants: [{ right: "admin", topics: "*" }],
+  };
+  await managers.ask(addUserMethod, { requestId: "u", ...root });
   managers.principal = { kind: "user", name: "root" };
   await managers.ask(reserveGenerationMethod, { requestId: "r", group: "g", topic: "t" });
   const removal = { requestId: "d", group: "g" };
@@ -141,7 +128,6 @@ Deno.test("an administrative operation at a coordinator is recorded once in the 
 
 Deno.test("a coordinator expels members without heartbeats, but not while the managers are unreachable", async () => {
   using managers = await beforeImport();
-  managers.level = 2;
   await managers.advance(second);
   await managers.ask(joinGroupMethod, nativeJoin("a"));
   const { machine } = managers.coordinatorPartitions!.of(coordinatorPartitionOf("own"));
@@ -201,7 +187,6 @@ Deno.test("a coordinator assigns the partitions that exist according to the late
 Deno.test("a coordinator expels a dead member that it has imported from the managers", async () => {
   using managers = await beforeImport();
   for (const member of ["dead", "living"]) await managers.ask(joinGroupMethod, nativeJoin(member));
-  managers.level = 2;
   const { machine } = managers.coordinatorPartitions!.of(coordinatorPartitionOf("own"));
   for (let at = 0; at < 40; at += 1) {
     await heartbeat(managers, "living");
@@ -211,14 +196,14 @@ Deno.test("a coordinator expels a dead member that it has imported from the mana
 });
 
 Deno.test("a coordinator retries its confirmation of the import until the managers receive it", async () => {
-  using managers = await beforeImport();
-  await managers.ask(reserveGenerationMethod, { requestId: "r", group: "g", topic: "t" });
+  const reset = { requestId: "r", group: "g", topic: "t" };
+  const stored = await withStoredGroups((managers) => managers.ask(reserveGenerationMethod, reset));
+  using managers = stored.managers;
   const call = managers.call.bind(managers);
   managers.call = (method, ...rest) =>
     method.name === groupsImportedMethod.name
       ? Promise.reject(new TrilogError("unavailable", "Cannot ask: test"))
       : call(method, ...rest);
-  managers.level = 2;
   await managers.ask(createCoordinatorTopicMethod, { topics: ["t"] });
   await managers.ask(describeGroupMethod, { group: "g" });
   await managers.advance(5 * second);
@@ -232,7 +217,6 @@ Deno.test("a coordinator retries its confirmation of the import until the manage
 
 Deno.test("a new coordinator gives its members a full session timeout", async () => {
   using managers = await beforeImport();
-  managers.level = 2;
   await managers.advance(second);
   await managers.ask(joinGroupMethod, nativeJoin("a"));
   const present = () =>

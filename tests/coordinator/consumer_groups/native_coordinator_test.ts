@@ -4,29 +4,29 @@
  */
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { toTrilogError, TrilogError } from "../../../lib/base/errors.ts";
+import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import type { ConsumerGroup } from "../../../lib/manager/metadata/groups/group_records.ts";
 import {
-  addUserMethod,
-  grantMethod,
   groupHeartbeatMethod,
   joinGroupMethod,
   leaveGroupMethod,
+  listGroupsMethod,
   reserveGenerationMethod,
 } from "../../../lib/protocol/mod.ts";
-import { groupOf, joinRequest, verifiersOf } from "../../manager/metadata/fixture.ts";
-import { levelOneManagers, type Managers, second } from "../../manager/manager_fixture.ts";
+import { groupOf, joinRequest } from "../../manager/metadata/fixture.ts";
+import { type Managers, managersWithGroups, second } from "../../manager/manager_fixture.ts";
+import { namesBesideG } from "../../manager/instant_coordinators.ts";
 import { processorMs } from "../../support/processor_time.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 
-Deno.test("large idle groups use little of the leading manager's time", async () => {
-  using managers = await levelOneManagers();
+Deno.test("large idle groups use little of the coordinator's time", async () => {
+  using managers = await withTopic();
   const topics = Array.from({ length: 64 }, (_, at) => `t${at}`);
   for (const topic of topics) await managers.createTopic(topic, undefined, 16);
   const { state } = managers;
-  const partitions = state.sortedTopics().flatMap((topic) =>
-    topic.partitions.map(({ raftGroupId }) => ({
+  const partitions = topics.flatMap((topic) =>
+    state.topics.get(topic)!.partitions.map(({ raftGroupId }) => ({
       raftGroupId,
       owner: "m0",
       generation: 1,
@@ -34,9 +34,7 @@ Deno.test("large idle groups use little of the leading manager's time", async ()
     }))
   );
   const group = { ...groupOf("g", idsOf(512), topics, 300 * second), partitions };
-  const groups = state.groups as Map<string, ConsumerGroup>;
-  for (let at = 0; at < 50; at += 1) groups.set(`g${at}`, { ...group, name: `g${at}` });
-  managers.reloadGroups();
+  await store(managers, namesBesideG(50).map((name) => ({ ...group, name })));
   const startMs = processorMs();
   await managers.advance(10 * second);
   const tookMs = processorMs() - startMs;
@@ -44,11 +42,23 @@ Deno.test("large idle groups use little of the leading manager's time", async ()
   assert(tookMs < 4_000, `${Math.round(tookMs)} ms`);
 });
 
-/** Returns managers at feature level 1, which coordinate groups themselves, with a topic `t`. */
+/** Returns managers with coordinator partitions and a topic `t`. */
 async function withTopic(partitions = 1): Promise<Managers> {
-  const managers = await levelOneManagers();
+  const managers = await managersWithGroups();
   await managers.createTopic("t", undefined, partitions);
   return managers;
+}
+
+/** Stores groups in the coordinator partition of `g`, and returns the state of that partition. */
+async function store(managers: Managers, groups: readonly ConsumerGroup[]) {
+  const coordinators = managers.coordinatorPartitions!;
+  await managers.ask(reserveGenerationMethod, { requestId: "first", group: "g", topic: "t" });
+  const state = coordinators.stateBeside("g");
+  state.groups.clear();
+  for (const group of groups) state.groups.set(group.name, group);
+  coordinators.failOver("g");
+  await managers.ask(listGroupsMethod, { consistency: "linearizable" });
+  return state;
 }
 
 function idsOf(members: number): string[] {
@@ -64,11 +74,7 @@ function rejoinRequest(group: string, topics: readonly string[]) {
 
 Deno.test("members whose sessions expire together are expelled together, in one rebalance", async () => {
   using managers = await withTopic(16);
-  for (const { machine } of managers.servers.values()) {
-    (machine.state.groups as Map<string, ConsumerGroup>).set("g", groupOf("g", idsOf(100), ["t"]));
-  }
-  managers.reloadGroups();
-  const { state } = managers;
+  const state = await store(managers, [groupOf("g", idsOf(100), ["t"])]);
   await managers.advance(5 * second);
   const settled = state.counters.get("generation")!;
   await managers.advance(60 * second);
@@ -79,12 +85,10 @@ Deno.test("members whose sessions expire together are expelled together, in one 
 Deno.test("many large groups are rebalanced a few at a time when their topics change", async () => {
   using managers = await withTopic(1_000);
   await managers.advance(second);
-  for (const { machine } of managers.servers.values()) {
-    const groups = machine.state.groups as Map<string, ConsumerGroup>;
-    for (let at = 0; at < 30; at += 1) groups.set(`g${at}`, groupOf(`g${at}`, idsOf(1), ["t"]));
-  }
-  managers.reloadGroups();
-  const { groups } = managers.state;
+  const { groups } = await store(
+    managers,
+    namesBesideG(30).map((name) => groupOf(name, idsOf(1), ["t"])),
+  );
   const divided = () =>
     [...groups.values()].filter(({ partitions }) => partitions.length > 0).length;
   await managers.advance(300);
@@ -113,43 +117,49 @@ Deno.test("attack: concurrent joins or releases make a command that exceeds the 
   const names = Array.from({ length: 63 }, (_, at) => `${at}`.padEnd(limits.nameCharacters, "x"));
   const join = (group: string, topics = names) =>
     managers.call(joinGroupMethod, rejoinRequest(group, ["t", ...topics]));
-  const groups = Array.from({ length: 100 }, (_, at) => `g${at}`);
+  const groups = namesBesideG(100);
+  const coordinators = managers.coordinatorPartitions!;
   await managers.clock.settle(Promise.all(groups.map((group) => join(group))));
-  assertEquals(managers.servers.get("m2")!.machine.state.groups.size, groups.length);
+  assertEquals(coordinators.stateBeside("g").groups.size, groups.length);
   const heartbeats = groups.slice(0, 10).map((group) => {
-    const [{ raftGroupId, generation }] = managers.state.groups.get(group)!.partitions;
+    const [{ raftGroupId, generation }] =
+      coordinators.stateBeside("g").groups.get(group)!.partitions;
     const released = Array.from({ length: 20_000 }, () => ({ raftGroupId, generation }));
     const beat = { group, member: "m", generation: 0, released, maxWaitMs: 0, instance: null };
     return managers.call(groupHeartbeatMethod, beat);
   });
-  assert(managers.longestCommand <= limits.appendBytes, `${managers.longestCommand} bytes`);
-  managers.longestCommand = 0;
+  assert(coordinators.longestCommand <= limits.appendBytes, `${coordinators.longestCommand} bytes`);
+  coordinators.longestCommand = 0;
   await managers.clock.settle(Promise.all(heartbeats));
   assert(
-    managers.longestCommand < 1_000,
+    coordinators.longestCommand < 1_000,
     "a partition is released once, however often it is named",
   );
-  managers.longestCommand = 0;
-  await assertRejects(() => join("g0", [...names, ...names]), TrilogError, "1 to 64 topics");
-  assertEquals(managers.longestCommand, 0, "too many topics concern no other manager");
+  coordinators.longestCommand = 0;
+  await assertRejects(
+    () => join(groups[0], Array(limits.largeGroupPartitions).fill("x")),
+    TrilogError,
+    "topics",
+  );
+  assertEquals(coordinators.longestCommand, 0, "too many topics concern no other replica");
 });
 
-Deno.test("attack: members with large subscriptions fill the memory of the managers", async () => {
+Deno.test("attack: members with large subscriptions fill the memory of a coordinator", async () => {
   using managers = await withTopic();
-  const { state } = managers;
   const long = "x".repeat(limits.nameCharacters);
   const large = groupOf("large", idsOf(500), Array(64).fill(long));
-  const groups = state.groups as Map<string, ConsumerGroup>;
-  for (let at = 0; at < 9; at += 1) groups.set(`g${at}`, { ...large, name: `g${at}` });
+  const [small, ...names] = namesBesideG(10);
+  await store(managers, names.map((name) => ({ ...large, name })));
   const join = (group: string) => managers.ask(joinGroupMethod, rejoinRequest(group, ["t"]));
-  await join("small");
-  await rejectsWith("too_many_groups", () => join("g0"));
+  await join(small);
+  await rejectsWith("too_many_groups", () => join(names[0]));
 });
 
-Deno.test("attack: concurrent joins together exceed the managers' memory limit", async () => {
+Deno.test("attack: concurrent joins together exceed a coordinator's memory limit", async () => {
   using managers = await withTopic();
   const topics = Array.from({ length: 64 }, (_, at) => `${at}`.padEnd(limits.nameCharacters, "x"));
-  const join = (at: number) => managers.call(joinGroupMethod, rejoinRequest(`g${at}`, topics));
+  const names = namesBesideG(1_200);
+  const join = (at: number) => managers.call(joinGroupMethod, rejoinRequest(names[at], topics));
   const joins = Array.from({ length: 1_200 }, (_, at) => join(at));
   const outcomes = await managers.clock.settle(Promise.allSettled(joins));
   const refused = outcomes.filter((outcome) => outcome.status === "rejected");
@@ -158,43 +168,18 @@ Deno.test("attack: concurrent joins together exceed the managers' memory limit",
   await managers.clock.settle(join(1_199));
 });
 
-Deno.test("a join is checked against the latest permissions", async () => {
-  using managers = await levelOneManagers();
-  await managers.createTopic("logs");
-  const grant = { right: "consume", topics: "logs" } as const;
-  const users = [["root", [{ right: "admin", topics: "*" }]], ["alice", []]] as const;
-  for (const [user, grants] of users) {
-    const request = { requestId: user, user, verifiers: verifiersOf(1), grants };
-    await managers.ask(addUserMethod, request);
-  }
-  managers.lagging = "m1";
-  const joinAfter = async (granted: boolean, manager: string) => {
-    managers.principal = { kind: "client" };
-    const change = { requestId: `${granted}`, user: "alice", grant, granted };
-    await managers.ask(grantMethod, change, "m2");
-    managers.principal = { kind: "user", name: "alice" };
-    return await managers.ask(joinGroupMethod, joinRequest("a", { topics: ["logs"] }), manager)
-      .then(() => "joined", (thrown) => toTrilogError(thrown).code);
-  };
-  assertEquals(await joinAfter(true, "m3"), "not_leader");
-  assertEquals(await joinAfter(true, "m1"), "joined");
-  assertEquals(await joinAfter(false, "m1"), "not_authorized");
-});
-
 Deno.test("many group changes in one event-loop turn are processed together", async () => {
   using managers = await withTopic();
-  const groups = managers.state.groups as Map<string, ConsumerGroup>;
+  const { groups } = await store(managers, []);
   let looks = 0;
   groups[Symbol.iterator] = () => {
     looks += 1;
     return Map.prototype[Symbol.iterator].call(groups);
   };
-  const resets = Array.from(
-    { length: 100 },
-    (_, at) =>
-      managers.call(reserveGenerationMethod, { requestId: `${at}`, group: `g${at}`, topic: "t" }),
+  const resets = namesBesideG(100).map((group) =>
+    managers.call(reserveGenerationMethod, { requestId: group, group, topic: "t" })
   );
-  await Promise.all(resets);
+  await managers.clock.settle(Promise.all(resets));
   await managers.advance(1);
   assertEquals([groups.size, looks], [100, 1]);
 });

@@ -32,7 +32,7 @@ const member = joining("a");
 
 /** Returns managers with a topic `t` that keep empty groups for `retentionMs`. */
 async function retaining(retentionMs: number): Promise<Managers> {
-  return (await KafkaMembers.start(new Managers(undefined, undefined, retentionMs))).managers;
+  return (await KafkaMembers.start(new Managers(undefined, undefined, retentionMs, true))).managers;
 }
 
 Deno.test("a group with members cannot be deleted, and an empty one is deleted at once", () => {
@@ -91,7 +91,7 @@ Deno.test("a group that was stored without a creation generation keeps its offse
   assertEquals(deletedOffsets(old.state, [{ group: "g", generation: group.generation }]), []);
 });
 
-Deno.test("a leading manager whose clock is years ahead deletes no groups, nor does the next one", async () => {
+Deno.test("a coordinator whose clock is years ahead deletes no groups, nor does the next one", async () => {
   const dayMs = 24 * 60 * minute;
   using managers = await retaining(7 * dayMs);
   const { clock } = managers;
@@ -99,18 +99,18 @@ Deno.test("a leading manager whose clock is years ahead deletes no groups, nor d
   const groups = async () =>
     (await managers.ask(listGroupsMethod, { consistency: "linearizable" })).groups.length;
   const wallMs = () => clock.monotonicMs();
-  managers.elect("m2");
+  managers.coordinatorPartitions!.failOver("g");
   clock.wallMs = () => wallMs() + 1_000 * dayMs;
   await managers.advance(minute);
   assertEquals(await groups(), 1);
   managers.logTimeAheadMs = 1_000 * dayMs;
   clock.wallMs = wallMs;
-  managers.elect("m3");
+  managers.coordinatorPartitions!.failOver("g");
   await managers.advance(120 * minute);
   assertEquals(await groups(), 1);
 });
 
-Deno.test("the leading manager deletes a group when its last member left long enough ago", async () => {
+Deno.test("the coordinator deletes a group when its last member left long enough ago", async () => {
   using managers = await retaining(minute);
   await managers.ask(joinGroupMethod, joinRequest("a"));
   await managers.ask(leaveGroupMethod, { group: "g", member: "a" });
