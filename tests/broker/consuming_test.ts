@@ -4,15 +4,13 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
-import { CoordinatorLink } from "../../lib/broker/links/coordinator_link.ts";
+import { instantOffsets } from "./instant_offsets.ts";
 import { dequeue } from "../../lib/gateways/registrations/broker_service.ts";
-import { CommittedOffsets } from "../../lib/broker/links/committed_offsets.ts";
 import { MESSAGE_BYTES, PartitionWorld } from "./partition_world.ts";
 import { rejectsWith } from "../support/refusals.ts";
 
-const positions = new CommittedOffsets(new CoordinatorLink(null, () => 1));
 const request = { raftGroupId: "g", epoch: 1, consumer: 1, requestId: "r", sequence: 0 };
-const take = ({ partition }: PartitionWorld) => dequeue(partition, request, positions);
+const take = ({ partition }: PartitionWorld) => dequeue(partition, request, instantOffsets);
 
 Deno.test("a dequeued message that cannot be read has an unknown outcome, and a retry gets it", async () => {
   const world = new PartitionWorld();

@@ -9,10 +9,9 @@ import { limits } from "../../lib/base/limits.ts";
 import { systemClock } from "../../lib/base/time/system_clock.ts";
 import { field, writeInt64 } from "../../lib/protocol/batch/batch_header.ts";
 import { BatchBuilder } from "../../lib/protocol/batch/batch_writer.ts";
-import { CoordinatorLink } from "../../lib/broker/links/coordinator_link.ts";
+import { instantOffsets } from "./instant_offsets.ts";
 import { commitKafkaOffset } from "../../lib/coordinator/consumer_groups/offset_service.ts";
 import { listOffsets } from "../../lib/broker/fetch/offsets.ts";
-import { CommittedOffsets } from "../../lib/broker/links/committed_offsets.ts";
 import { rejectsWith } from "../support/refusals.ts";
 import { MESSAGE_BYTES, PartitionWorld } from "./partition_world.ts";
 import { forwardedOffsets } from "../../lib/broker/links/offset_forwarding.ts";
@@ -59,7 +58,7 @@ Deno.test("attack: small compressed batches with a false late timestamp make a s
 
 Deno.test("attack: a client fills the state of a partition with offset metadata", async () => {
   const kept = forwardedOffsets(
-    new CommittedOffsets(new CoordinatorLink(null, () => 1)),
+    instantOffsets,
     new PartitionWorld().partition,
   );
   const keep = (bytes: number) => {

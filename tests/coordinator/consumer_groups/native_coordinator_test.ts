@@ -165,7 +165,7 @@ Deno.test("attack: concurrent joins together exceed a coordinator's memory limit
   const refused = outcomes.filter((outcome) => outcome.status === "rejected");
   assert(refused.length > 100 && refused.length < 300, `${refused.length} refused`);
   for (const { reason } of refused) assertEquals(reason.code, "overloaded");
-  await managers.clock.settle(join(1_199));
+  await managers.ask(joinGroupMethod, rejoinRequest(names[1_199], ["t"]));
 });
 
 Deno.test("many group changes in one event-loop turn are processed together", async () => {

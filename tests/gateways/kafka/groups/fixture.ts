@@ -5,13 +5,12 @@
 import { TrilogError } from "../../../../lib/base/errors.ts";
 import { utf8 } from "../../../../lib/base/encoding/bytes.ts";
 import { sleep } from "../../../../lib/base/time/clock.ts";
-import { CoordinatorLink } from "../../../../lib/broker/links/coordinator_link.ts";
+import { instantOffsets } from "../../../broker/instant_offsets.ts";
 import {
   commitKafkaOffset,
   fetchKafkaOffset,
   type GroupOffsets,
 } from "../../../../lib/coordinator/consumer_groups/offset_service.ts";
-import { CommittedOffsets } from "../../../../lib/broker/links/committed_offsets.ts";
 import type { ServedPartition } from "../../../../lib/broker/served_partition.ts";
 import { Dispatcher } from "../../../../lib/gateways/kafka/dispatcher.ts";
 import type { GroupsHost } from "../../../../lib/gateways/kafka/groups/host.ts";
@@ -47,7 +46,7 @@ function partition(): { readonly machine: PartitionMachine; readonly kept: Group
   };
   const served = { machine, replica, requireLeader: () => {} };
   const kept = forwardedOffsets(
-    new CommittedOffsets(new CoordinatorLink(null, () => 1)),
+    instantOffsets,
     served as unknown as ServedPartition,
   );
   return { machine, kept };
