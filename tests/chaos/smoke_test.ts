@@ -8,6 +8,8 @@ import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { isSelfExtracting } from "../../tools/harness/forms.ts";
 import { type Harness, portBlock, withHarness } from "../../tools/harness/harness.ts";
+import { findProgram } from "../../tools/harness/programs.ts";
+import { skipUnlessLinux } from "../../tools/harness/skipping.ts";
 import { controlBuild, sourcesCommand } from "./control.ts";
 
 /** The time limit, which is longer than any run in this file. */
@@ -86,7 +88,9 @@ Deno.test("the cluster survives disk failures and power losses", async () => {
   }
 });
 
-Deno.test("a build that acknowledges without a sync is caught by a power loss", async () => {
+Deno.test("a build that acknowledges without a sync is caught by a power loss", {
+  ignore: skipUnlessLinux() || findProgram("cc") === null,
+}, async () => {
   const directory = Deno.makeTempDirSync({ prefix: "trilog-control-" });
   try {
     const control = controlBuild(directory, {
@@ -103,7 +107,6 @@ Deno.test("a build that acknowledges without a sync is caught by a power loss", 
         return result;
       };
       let result = await run(1);
-      if (result.stderr.includes("power is skipped")) return;
       const losses = /(not linearizable|Cannot reconcile the accounts|.* there is no account p\d)/;
       const caught = new RegExp(`^BROKEN: the bank broke: ${losses.source}`);
       // Try several seeds. Nothing is lost if a segment has just been closed, because closing syncs

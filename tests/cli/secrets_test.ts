@@ -17,7 +17,7 @@ import { securityFlags } from "../../lib/terminal/common_flags.ts";
 import { parseCommand } from "../../lib/terminal/parse.ts";
 import { stubEnv, stubMethods, temporaryDirectory } from "../support/surroundings.ts";
 import { assertPrivate } from "../support/private_files.ts";
-import { skipOnWindows } from "../../tools/harness/skipping.ts";
+import { skipIf, skipOnWindows } from "../../tools/harness/skipping.ts";
 
 /** Declares a test that runs with its own state directory, and receives that directory's path. */
 function test(name: string, run: (directory: string) => void, ignore = false): void {
@@ -97,7 +97,7 @@ testModes("a secret that others may read is refused, unless --insecure allows it
 });
 
 testModes(
-  "attack: another user has created the data directory, or can write to it",
+  "attack: another user can write to the data directory",
   (directory) => {
     const data = join(directory, "data");
     refuseForeignDirectory(data, {});
@@ -107,12 +107,15 @@ testModes(
     const use = () => refuseForeignDirectory(data, {});
     assertThrows(use, TrilogError, "others may write to it");
     refuseForeignDirectory(data, { insecure: true });
-    if (Deno.uid() !== 0) return;
-    Deno.chmodSync(data, 0o700);
-    Deno.chownSync(data, 65_534, null);
-    assertThrows(use, TrilogError, "it belongs to another user");
   },
 );
+
+test("attack: another user has created the data directory", (directory) => {
+  const data = join(directory, "data");
+  Deno.mkdirSync(data, { mode: 0o700 });
+  Deno.chownSync(data, 65_534, null);
+  assertThrows(() => refuseForeignDirectory(data, {}), TrilogError, "it belongs to another user");
+}, skipIf(Deno.uid() !== 0, "this user is not root"));
 
 Deno.test("an environment variable can name the token file", () => {
   const examples = ["trilog look", "trilog look --json"] as const;

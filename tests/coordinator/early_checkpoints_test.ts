@@ -142,12 +142,13 @@ for (const kind of ["clean", "kill"] as const) {
     await wait(3_000);
     const { deleted } = await world.ask(topicOptionsMethod, { consistency: "linearizable" });
     assertEquals(deleted.map(({ topic }) => topic), ["orders"]);
-    if (kind === "clean") return;
-    const [{ appliedIndex, checkpoints }] = deployment.currentManagers[0].replicas();
-    await wait(600_000);
-    await world.createTopic("later");
-    await wait(3_000);
-    assert(checkpoints.newestIndex >= appliedIndex - 1, "the checkpoint waits no longer");
+    if (kind === "kill") {
+      const [{ appliedIndex, checkpoints }] = deployment.currentManagers[0].replicas();
+      await wait(600_000);
+      await world.createTopic("later");
+      await wait(3_000);
+      assert(checkpoints.newestIndex >= appliedIndex - 1, "the checkpoint waits no longer");
+    }
   });
 }
 

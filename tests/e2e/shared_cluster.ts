@@ -20,7 +20,7 @@ export interface Shared {
  */
 export function sharedCluster(
   shape: ClusterOptions = {},
-): (name: string, test: (shared: Shared) => Promise<void>) => void {
+): (name: string, test: (shared: Shared) => Promise<void>, ignore?: boolean) => void {
   let harness: Harness | null = null;
   let started: Promise<QueueCluster> | null = null;
   const start = async () => {
@@ -29,7 +29,7 @@ export function sharedCluster(
   };
   Deno.test.afterAll(async () => await harness?.dispose());
   let tests = 0;
-  return (name, test) => {
+  return (name, test, ignore = false) => {
     tests += 1;
     const names = { topic: `t${tests}`, group: `g${tests}` };
     const fn = async () => {
@@ -38,6 +38,6 @@ export function sharedCluster(
     };
     // The sanitizers are off because the servers, and the readers of their output, outlive each
     // test.
-    Deno.test({ name, fn, sanitizeOps: false, sanitizeResources: false });
+    Deno.test({ name, fn, ignore, sanitizeOps: false, sanitizeResources: false });
   };
 }

@@ -60,16 +60,14 @@ test("a failure has a stable code, and its exit status", async ({ cluster, topic
 });
 
 const chromium = findChromium();
-if (chromium !== null) {
-  test("the dashboard's first page is live, accessible and without errors", async ({ cluster }) => {
-    const [{ http }] = cluster.managers;
-    await using browser = await launch(chromium);
-    const { page, errors } = await openPage(await browser.newContext(), `http://${http}/`);
-    await page.waitForSelector("main.live .headline.fine");
-    await assertAccessible(page, "the first page");
-    assertEquals(errors, []);
-  });
-}
+test("the dashboard's first page is live, accessible and without errors", async ({ cluster }) => {
+  const [{ http }] = cluster.managers;
+  await using browser = await launch(chromium);
+  const { page, errors } = await openPage(await browser.newContext(), `http://${http}/`);
+  await page.waitForSelector("main.live .headline.fine");
+  await assertAccessible(page, "the first page");
+  assertEquals(errors, []);
+}, chromium === null);
 
 test("a dead broker is explained, and all data survives kill -9 of every server", async ({ cluster, topic }) => {
   await cluster.createTopic(topic);

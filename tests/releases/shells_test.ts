@@ -9,7 +9,8 @@ import { watchdogScript } from "../../lib/base/platform/deno_watchdog.ts";
 import { PROC_SEARCH } from "../../lib/base/platform/session_groups.ts";
 import { findProgram } from "../../tools/harness/programs.ts";
 import { isSelfExtracting } from "../../tools/harness/forms.ts";
-import { eventually, ROOT, skippedIf } from "../../tools/harness/harness.ts";
+import { binary, eventually, ROOT, skippedIf } from "../../tools/harness/harness.ts";
+import { skipIf } from "../../tools/harness/skipping.ts";
 
 const WATCHDOG_SCRIPT = watchdogScript(PROC_SEARCH);
 const LAUNCHER_PARTS = [...Deno.readDirSync(join(ROOT, "lib/terminal"))]
@@ -22,16 +23,23 @@ const SCRIPTS = [
   ".ci/without-root",
 ];
 
+const hasNoLauncher = skipIf(
+  !isSelfExtracting(await binary()),
+  "the binary is not self-extracting",
+);
+
 for (const [name, ...first] of [["posh"], ["dash"], ["busybox", "sh"]]) {
   const path = findProgram(name, [name], [...first, "-c", ":"]);
   const withShell = skippedIf(path === null);
 
-  withShell.test(`${name} parses every script, and runs the launcher`, async (harness) => {
+  withShell.test(`${name} parses every script`, async (harness) => {
     for (const script of SCRIPTS) {
       const { code, stderr } = await harness.runWith(path!, [...first, "-n", join(ROOT, script)]);
       assertEquals([code, stderr], [0, ""], script);
     }
-    if (!isSelfExtracting(harness.binary)) return;
+  });
+
+  skippedIf(path === null || hasNoLauncher).test(`${name} runs the launcher`, async (harness) => {
     const words = [...first, harness.binary, "server", "--help"];
     const { code, stdout, stderr } = await harness.runWith(path!, words);
     assertEquals([code, stderr], [0, ""]);

@@ -26,7 +26,7 @@ import type { SourceFile } from "../tidy/imports.ts";
 const BUDGET_SECONDS = 25;
 const SOURCE = ["main.ts", "cmd", "lib", "tools", "deploy", "docs/course"];
 const LINT_RULES =
-  /^(deno\.json|tests\/tidy\/(lint_plugin|late_await|discarded_errors|wall_time)\.ts)$/;
+  /^(deno\.json|tests\/tidy\/(lint_plugin|late_await|discarded_errors|wall_time|early_return)\.ts)$/;
 const OMITTED_SHOWN = 5;
 
 async function changedFiles(since: string | undefined): Promise<string[]> {

@@ -89,9 +89,10 @@ Deno.test("work continues with broken links between separate managers and broker
   const leader = world.managersLeader;
   await checkBrokenLink(world, "drops packets", leader, "b1");
   assert(world.managersLeader !== leader);
-  if (!IS_FULL_SWEEP) return;
-  await checkRepair(world);
-  await checkBrokenLink(world, "drops packets", "b1", "b2");
+  if (IS_FULL_SWEEP) {
+    await checkRepair(world);
+    await checkBrokenLink(world, "drops packets", "b1", "b2");
+  }
 });
 
 Deno.test("a link that flaps is named, and its ends are not given leaderships back", async () => {

@@ -1,10 +1,11 @@
 /**
  * This `deno lint` plugin limits the length of functions, so that each fits on a screen, and applies
  * the rules of `late_await.ts` and `discarded_errors.ts`. Tests are exempt from all three, and only
- * they are subject to `wall_time.ts`.
+ * they are subject to `wall_time.ts` and `early_return.ts`.
  */
 
 import { discardedError } from "./discarded_errors.ts";
+import { earlyReturn } from "./early_return.ts";
 import { lateAwait } from "./late_await.ts";
 import { wallTime } from "./wall_time.ts";
 
@@ -36,6 +37,10 @@ const plugin: Deno.lint.Plugin = {
     },
     "wall-time": {
       create: (context) => context.filename.startsWith(TESTS) ? wallTime.create(context) : {},
+    },
+    "early-return": {
+      create: (context) =>
+        /_(test|check)\.ts$/.test(context.filename) ? earlyReturn.create(context) : {},
     },
     "function-length": {
       create(context) {

@@ -543,6 +543,21 @@ Deno.test("the rule can fail: no test limits a duration on the real clock", () =
   assertEquals([...bad, ...good].filter(isReported), bad);
 });
 
+Deno.test("the rule can fail: no test returns before its end", () => {
+  const isReported = (code: string) =>
+    Deno.lint.runPlugin(tidy, import.meta.filename!, code).length > 0;
+  const bad = [
+    `Deno.test("a", () => { if (b === null) return; c(); });`,
+    `processes.test("a", async () => { if (!b) return console.log("not tested"); });`,
+    `Deno.test({ name: "a", async fn() { if (!b) return; } });`,
+  ];
+  const good = [
+    `Deno.test("a", () => { b(() => { if (c) return; }); });`,
+    `Deno.test("a", () => { for (;;) if (b()) return assert(c); });`,
+  ];
+  assertEquals([...bad, ...good].filter(isReported), bad);
+});
+
 Deno.test("the rule can fail: no handler of a rejection discards its error", () => {
   const isReported = (code: string) => Deno.lint.runPlugin(tidy, "lib/x.ts", code).length > 0;
   const bad = [

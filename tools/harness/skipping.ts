@@ -23,6 +23,16 @@ export function skipOnWindows(need: string): boolean {
   return skipIf(Deno.build.os === "windows", `not on Windows: ${need}`);
 }
 
+/** Skips tests that mount a small file system, which needs root on Linux. */
+export function skipWithoutMount(): boolean {
+  const folder = Deno.makeTempDirSync({ prefix: "trilog-mount-" });
+  const args = ["-c", 'mount -t tmpfs tmpfs "$0" && umount "$0"', folder];
+  const canMount = Deno.build.os === "linux" &&
+    new Deno.Command("/bin/sh", { args }).outputSync().success;
+  Deno.removeSync(folder);
+  return skipIf(!canMount, "this user cannot mount a file system");
+}
+
 /** Skips tests that read data of other projects, which is not part of this repository. */
 export function skipWithoutData(...paths: readonly string[]): boolean {
   const missing = paths.filter((path) => !existsSync(path));

@@ -10,6 +10,7 @@ import { setSuspended } from "../../../lib/base/platform/deno_suspension.ts";
 import { PS_SEARCH } from "../../../lib/base/platform/session_groups.ts";
 import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import { findProgram } from "../../../tools/harness/programs.ts";
+import { skipUnlessLinux } from "../../../tools/harness/skipping.ts";
 
 const IS_WINDOWS = Deno.build.os === "windows";
 const WAIT = [Deno.execPath(), "eval", "console.log('ready'); setInterval(() => {}, 1000)"];
@@ -29,19 +30,22 @@ async function whenReady(child) {
   };
 }
 
-const KINDS = { "this system": () => processTrees(systemClock) };
-if (Deno.build.os === "linux" && findProgram("ps") !== null) {
-  KINDS["ps"] = () => new Sessions(systemClock, PS_SEARCH);
-}
+const KINDS = {
+  "this system": { ignore: false, create: () => processTrees(systemClock) },
+  ps: {
+    ignore: skipUnlessLinux() || findProgram("ps") === null,
+    create: () => new Sessions(systemClock, PS_SEARCH),
+  },
+};
 
-for (const [kind, create] of Object.entries(KINDS)) {
+for (const [kind, { ignore, create }] of Object.entries(KINDS)) {
   const endings = {
     "kill": (tree) => tree.kill(),
     "SIGTERM": (tree) => tree.signal("SIGTERM"),
     "closing": (_, trees) => trees.close(),
   };
   for (const [ending, end] of Object.entries(endings)) {
-    Deno.test(`${ending} ends a grandchild, with the means of ${kind}`, async () => {
+    Deno.test(`${ending} ends a grandchild, with the means of ${kind}`, { ignore }, async () => {
       const trees = create();
       const tree = trees.start(NESTED, PIPES);
       await tree.guarded;

@@ -11,7 +11,7 @@ import { writeFully } from "../../../lib/consensus/storage/disks/system_file_dis
 import { rejectsWith, throwsWith } from "../../support/refusals.ts";
 import { temporaryDirectory } from "../../support/surroundings.ts";
 import { allEntries, commands, directory, openLog, storeSnapshot, trim } from "./fixtures.ts";
-import { skipIf } from "../../../tools/harness/skipping.ts";
+import { skipIf, skipWithoutMount } from "../../../tools/harness/skipping.ts";
 
 Deno.test("a file system that cannot sync directories causes one warning and is still used", () => {
   const root = temporaryDirectory();
@@ -160,15 +160,10 @@ function mountSmall(at: string): (() => void) | null {
   return () => assert(command("umount", "-l", at), "unmounted");
 }
 
-const probe = Deno.makeTempDirSync({ prefix: "trilog-mount-" });
-const unmountProbe = mountSmall(probe);
-unmountProbe?.();
-Deno.removeSync(probe);
-
 Deno.test({
   name: "a full file system refuses entries but accepts term and vote, and recovers when space " +
     "is freed",
-  ignore: skipIf(unmountProbe === null, "this user cannot mount a file system"),
+  ignore: skipWithoutMount(),
   fn: () => {
     const root = temporaryDirectory();
     const unmount = mountSmall(root)!;

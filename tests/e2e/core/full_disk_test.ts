@@ -7,31 +7,22 @@ import {
   eventually,
   freeAddress,
   type Harness,
-  processes,
+  skippedIf,
 } from "../../../tools/harness/harness.ts";
+import { skipWithoutMount } from "../../../tools/harness/skipping.ts";
 
 const DISK = "24m";
 const LIMIT = "4MiB";
 const NAMES = ["b1", "b2", "b3"];
 
-/**
- * Mounts a small disk for each broker. If mounting is not permitted, prints a notice and returns
- * null.
- */
-async function mountAll(harness: Harness, root: string): Promise<SmallDisk[] | null> {
-  const disks: SmallDisk[] = [];
-  for (const name of NAMES) {
-    const directory = join(root, name);
-    Deno.mkdirSync(directory);
-    const disk = await SmallDisk.mount(directory, DISK);
-    if (typeof disk === "string") {
-      console.log(`not tested: ${disk}`);
-      return null;
-    }
-    harness.defer(() => disk.unmount());
-    disks.push(disk);
-  }
-  return disks;
+const { test } = skippedIf(skipWithoutMount());
+
+async function mount(harness: Harness, directory: string, size: string): Promise<SmallDisk> {
+  Deno.mkdirSync(directory, { recursive: true });
+  const disk = await SmallDisk.mount(directory, size);
+  if (typeof disk === "string") throw new Error(disk);
+  harness.defer(() => disk.unmount());
+  return disk;
 }
 
 /** Returns the arguments that start a manager and the brokers, and functions that run clients. */
@@ -53,10 +44,9 @@ function messages(count: number): string {
   return Array.from({ length: count }, (_, at) => `${at} ${line}\n`).join("");
 }
 
-processes.test("retention limits free space on full disks, and a server starts with no free space", async (harness) => {
+test("retention limits free space on full disks, and a server starts with no free space", async (harness) => {
   const root = harness.temporaryDirectory();
-  const disks = await mountAll(harness, root);
-  if (disks === null) return;
+  const disks = await Promise.all(NAMES.map((name) => mount(harness, join(root, name), DISK)));
   const { servers, run, done } = plan(harness, (name) => join(root, name, "data"));
   const [, ...brokers] = servers.map((words) => harness.start(...words));
   const create = ["topic", "create", "limited", "--retention-bytes", LIMIT];
@@ -90,11 +80,9 @@ processes.test("retention limits free space on full disks, and a server starts w
   }
 });
 
-processes.test("a topic can be deleted when all disks are full, even after all servers restart", async (harness) => {
+test("a topic can be deleted when all disks are full, even after all servers restart", async (harness) => {
   const root = harness.temporaryDirectory();
-  const disk = await SmallDisk.mount(root, "40m");
-  if (typeof disk === "string") return console.log(`not tested: ${disk}`);
-  harness.defer(() => disk.unmount());
+  const disk = await mount(harness, root, "40m");
   const { servers, run } = plan(harness, (name) => join(root, name));
   const startAll = () => servers.map((words) => harness.start(...words));
   const running = startAll();

@@ -1,12 +1,12 @@
 /**
- * This test uses the client library as a module in another project. integration/packaging/npm_package_test.ts
+ * These tests use the client library as a module in another project. integration/packaging/npm_package_test.ts
  * covers npm.
  */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { join } from "@std/path";
 import { builtPackage } from "../../../tools/harness/npm_project.ts";
-import { withHarness } from "../../../tools/harness/harness.ts";
+import { type Harness, processes, skippedIf } from "../../../tools/harness/harness.ts";
 import { findProgram } from "../../../tools/harness/programs.ts";
 import { QueueCluster } from "../../../tools/harness/queue_cluster.ts";
 
@@ -56,51 +56,56 @@ function programFor(bootstrap: string, group: string): string {
     .replace("GROUP", JSON.stringify(group)) + TICKS;
 }
 
-Deno.test("a project in an empty folder uses the library as a module", async () => {
-  await withHarness(async (harness) => {
-    const module = join(await builtPackage(harness), "package", "client.js");
-    const cluster = await QueueCluster.oneServer(harness);
-    await cluster.createTopic("orders");
-    const endsWell = ({ code, output }: Finished) => {
-      assertEquals(code, 0, output);
-      assertStringIncludes(output, "closed after offset");
-      assertStringIncludes(output, 'watched app/mode {"on":true}');
-      const ticks = output.match(/^tick$/gm)?.length ?? 0;
-      assert(ticks <= MAX_TICKS, `it lingered for ${ticks} ticks`);
-    };
+function endsWell({ code, output }: Finished): void {
+  assertEquals(code, 0, output);
+  assertStringIncludes(output, "closed after offset");
+  assertStringIncludes(output, 'watched app/mode {"on":true}');
+  const ticks = output.match(/^tick$/gm)?.length ?? 0;
+  assert(ticks <= MAX_TICKS, `it lingered for ${ticks} ticks`);
+}
 
-    const project = harness.temporaryDirectory();
-    const write = (name: string, text: string) => Deno.writeTextFileSync(join(project, name), text);
-    write("deno.json", JSON.stringify({ imports: { "trilog/client": module } }));
-    write("main.ts", programFor(cluster.bootstrap, "deno"));
-    const checked = await run(project, Deno.execPath(), "check", "main.ts");
-    assertEquals(checked.code, 0, checked.output);
-    const flags = ["run", "--cached-only", "--allow-net=127.0.0.1", "main.ts"];
-    endsWell(await run(project, Deno.execPath(), ...flags));
-    write("wrong.ts", programFor(cluster.bootstrap, "deno").replace('"one apple"', "5"));
-    const wrong = await run(project, Deno.execPath(), "check", "wrong.ts");
-    assertEquals(wrong.code, 1, "a value that is a number does not pass the types");
-    assertStringIncludes(wrong.output, "TS2322");
+async function prepared(harness: Harness) {
+  const module = join(await builtPackage(harness), "package", "client.js");
+  const cluster = await QueueCluster.oneServer(harness);
+  await cluster.createTopic("orders");
+  const project = harness.temporaryDirectory();
+  const write = (name: string, text: string) => Deno.writeTextFileSync(join(project, name), text);
+  return { module, cluster, project, write };
+}
 
-    const jobsProgram = Deno.readTextFileSync(
-      join(import.meta.dirname!, "package_jobs_program.ts"),
-    );
-    write("jobs.ts", `${jobsProgram}console.log(await runJobs("${cluster.bootstrap}"));`);
-    const jobs = await run(
-      project,
-      Deno.execPath(),
-      "run",
-      "--quiet",
-      "--check",
-      "--allow-net=127.0.0.1",
-      "jobs.ts",
-    );
-    assertEquals(jobs, { code: 0, output: "ann | no recipient | nightly | true | false\n" });
+processes.test("a project in an empty folder uses the library as a module", async (harness) => {
+  const { module, cluster, project, write } = await prepared(harness);
+  write("deno.json", JSON.stringify({ imports: { "trilog/client": module } }));
+  write("main.ts", programFor(cluster.bootstrap, "deno"));
+  const checked = await run(project, Deno.execPath(), "check", "main.ts");
+  assertEquals(checked.code, 0, checked.output);
+  const flags = ["run", "--cached-only", "--allow-net=127.0.0.1", "main.ts"];
+  endsWell(await run(project, Deno.execPath(), ...flags));
+  write("wrong.ts", programFor(cluster.bootstrap, "deno").replace('"one apple"', "5"));
+  const wrong = await run(project, Deno.execPath(), "check", "wrong.ts");
+  assertEquals(wrong.code, 1, "a value that is a number does not pass the types");
+  assertStringIncludes(wrong.output, "TS2322");
 
-    const node = findProgram("node");
-    if (node === null) return;
-    const program = programFor(cluster.bootstrap, "node").replace("trilog/client", module);
-    write("main.mjs", program);
-    endsWell(await run(project, node, "main.mjs"));
-  });
+  const jobsProgram = Deno.readTextFileSync(
+    join(import.meta.dirname!, "package_jobs_program.ts"),
+  );
+  write("jobs.ts", `${jobsProgram}console.log(await runJobs("${cluster.bootstrap}"));`);
+  const jobs = await run(
+    project,
+    Deno.execPath(),
+    "run",
+    "--quiet",
+    "--check",
+    "--allow-net=127.0.0.1",
+    "jobs.ts",
+  );
+  assertEquals(jobs, { code: 0, output: "ann | no recipient | nightly | true | false\n" });
+});
+
+const node = findProgram("node");
+
+skippedIf(node === null).test("Node.js runs the same module", async (harness) => {
+  const { module, cluster, project, write } = await prepared(harness);
+  write("main.mjs", programFor(cluster.bootstrap, "node").replace("trilog/client", module));
+  endsWell(await run(project, node!, "main.mjs"));
 });

@@ -131,15 +131,21 @@ const ON_A_DESKTOP: Readonly<Record<string, Check>> = {
   },
 };
 
+let built: Promise<unknown> | null = null;
+const buildOnce = () => built ??= buildSite(BASE);
+
+Deno.test("the site is built", { ignore: npm === null }, async () => {
+  await buildOnce();
+});
+
 Deno.test({
   name: "the manual as a site",
-  ignore: npm === null,
+  ignore: npm === null || chromium === null,
   // The browser's pipes are managed by the library.
   sanitizeOps: false,
   sanitizeResources: false,
   async fn(test) {
-    await buildSite(BASE);
-    if (chromium === null) return;
+    await buildOnce();
     await using server = serveSite(OUTPUT, BASE, 0);
     await using browser = await launch(chromium);
     const site = `http://127.0.0.1:${server.addr.port}${BASE}`;

@@ -60,21 +60,28 @@ processes.test("mirror copies topics to another cluster, and resumes after it is
   await waiting.line("stderr", /^waiting: no broker of t\/\d answers/);
 });
 
-processes.test("on SIGTERM, mirror commits its offsets and copies nothing twice, and it reports a partition that the target lacks", async (harness) => {
-  const to = await QueueCluster.oneServer(harness);
-  const { from, servers, follower } = await mirrored(harness, to);
+processes.test("on SIGTERM, mirror leaves its group and exits with status 143", async (harness) => {
+  const { from, follower } = await mirrored(harness, await QueueCluster.oneServer(harness));
   assertEquals(await follower.terminate(), 143);
   assertEquals((await describeGroup(from, await groupOf(from))).members, []);
+});
+
+processes.test("after SIGTERM, the next mirror copies nothing twice", async (harness) => {
+  const to = await QueueCluster.oneServer(harness);
+  const { from, servers, follower } = await mirrored(harness, to);
+  await follower.terminate();
   await from.runOk(["mirror", "--to", servers, "t"]);
   assertEquals(await contents(to, "t"), await contents(from, "t"));
+});
 
-  // The partition is added while a mirror is running.
-  const next = from.start("mirror", "--to", servers, "--follow", "t");
-  await from.runOk(["produce", "t"], "one more\n");
-  await eventually("the copy", async () => (await contents(to, "t")).length === 402);
+processes.test("a running mirror reports a new partition that the target lacks", async (harness) => {
+  const { from, follower } = await mirrored(harness, await QueueCluster.oneServer(harness));
   await from.runOk(["topic", "alter", "t", "--partitions", "4"]);
   await from.runOk(["produce", "t", "--partition", "3"], "new\n");
-  await next.line("stderr", /has 3 partitions in the target cluster, but 4 partitions are needed/);
+  await follower.line(
+    "stderr",
+    /has 3 partitions in the target cluster, but 4 partitions are needed/,
+  );
 });
 
 const kcat = installedClients().get("kcat");

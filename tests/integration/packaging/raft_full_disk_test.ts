@@ -4,16 +4,10 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { join } from "@std/path";
 import { SmallDisk } from "../../../lib/verify/chaos/small_disk.ts";
 import { eventually, skippedIf } from "../../../tools/harness/harness.ts";
-import { skipIf } from "../../../tools/harness/skipping.ts";
+import { skipWithoutMount } from "../../../tools/harness/skipping.ts";
 import { Members, NAMES, NODE } from "./raft_members.ts";
 
-const probeFolder = Deno.makeTempDirSync({ prefix: "trilog-mount-" });
-const probe = await SmallDisk.mount(probeFolder);
-if (probe instanceof SmallDisk) await probe.unmount();
-Deno.removeSync(probeFolder);
-const { test } = skippedIf(
-  NODE === null || skipIf(typeof probe === "string", "this user cannot mount a file system"),
-);
+const { test } = skippedIf(NODE === null || skipWithoutMount());
 
 /** A few of these use up the space that a segment has allocated in advance. */
 const PADDING = " ".repeat(400_000);

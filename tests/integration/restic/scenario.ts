@@ -19,7 +19,7 @@ const S3 = {
 };
 
 async function verifyUnits(site: Site): Promise<void> {
-  if (findProgram("systemd-analyze") === null) return;
+  if (findProgram("systemd-analyze") === null) return console.log("the units: skipped");
   await site.run(`mkdir units; cp ${DEPLOYED}/trilog-backup@* units
     sed -i 's|/usr/local/bin|${DEPLOYED}|' units/*.service`);
   assertEquals(await site.run("systemd-analyze verify units/*.timer units/*.service"), "");
