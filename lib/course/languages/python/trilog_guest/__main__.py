@@ -70,7 +70,7 @@ class Host:
         return {**step, "effects": server.effects}
 
 
-def start_player(command: dict[str, Any]) -> "subprocess.Popen[bytes]":
+def start_player(command: dict[str, Any]) -> subprocess.Popen[bytes]:
     # Windows cannot start a program without this variable.
     inherited = {name: os.environ[name] for name in ["SYSTEMROOT"] if name in os.environ}
     return subprocess.Popen(

@@ -87,7 +87,7 @@ class SimulatedLoop(asyncio.BaseEventLoop):
     def create_future(self) -> Future:
         return Future(loop=self, number=next(self.numbers))
 
-    def create_task(self, coro: Coroutine[Any, Any, Any], **options: Any) -> Task:  # type: ignore[override]
+    def create_task(self, coro: Coroutine[Any, Any, Any], **options: Any) -> Task:
         given = {name: value for name, value in options.items() if value is not None}
         task = Task(coro, loop=self, number=next(self.numbers), **given)
         self.tasks[task] = None

@@ -33,7 +33,7 @@ def encode(message: object, role: str) -> bytes:
 
 
 class Peer:
-    def __init__(self, server: "Server", number: int) -> None:
+    def __init__(self, server: Server, number: int) -> None:
         self.server = server
         self.number = number
 
@@ -50,7 +50,7 @@ class Peer:
 
 
 class Persister:
-    def __init__(self, server: "Server", state: bytes, snapshot: str) -> None:
+    def __init__(self, server: Server, state: bytes, snapshot: str) -> None:
         self.server = server
         self.state = state
         self.snapshot = snapshot

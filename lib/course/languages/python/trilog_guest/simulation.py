@@ -88,12 +88,12 @@ class Lock:
 
 class SimulatedDatetime(datetime.datetime):
     @classmethod
-    def now(cls, tz: datetime.tzinfo | None = None) -> "SimulatedDatetime":
+    def now(cls, tz: datetime.tzinfo | None = None) -> SimulatedDatetime:
         return cls.fromtimestamp(clock.wall(), tz)
 
     @classmethod
-    def utcnow(cls) -> "SimulatedDatetime":
-        return cls.now(datetime.timezone.utc).replace(tzinfo=None)
+    def utcnow(cls) -> SimulatedDatetime:
+        return cls.now(datetime.UTC).replace(tzinfo=None)
 
 
 def install() -> None:
