@@ -14,7 +14,7 @@ const COMMANDS = [
   "explain|why|work|consume|produce",
 ].join("|");
 /** Constants are written in capitals, and are no user's names. */
-const RAW_NAME = String.raw`\$?\{(?!argument_?[wW]ord\(|[A-Z])`;
+const RAW_NAME = String.raw`\$?\{(?!argument_?[wW]ord\(|\w+\|argumentWord|[A-Z])`;
 const COMMAND = new RegExp(`(trilog |(command|Command|args|words)\\W.*\`)(${COMMANDS}) `);
 const MISTAKES = [
   new RegExp(`${COMMAND.source}${RAW_NAME}`),

@@ -28,7 +28,7 @@ const FORMATS: Readonly<Record<string, (value: string) => Text>> = {
   group: (name) => phrase("group", `group ${name}`, { name }),
   grouped: (number) => groupedNumber(Number(number)),
   s: (count) => count === "1" ? "" : "s",
-  word: (text) => argumentWord(text),
+  argumentWord: (text) => argumentWord(text),
 };
 
 /** Fills in a template. A field that is missing shows as `?`. */

@@ -77,7 +77,7 @@ export const STORED_TEXTS: Readonly<Partial<Record<RefusalSubcode, string>>> = {
   invalid_partition_count: "Cannot {action}: {partitions} partitions are not from 1 to {max}",
   too_many_partitions: "Cannot {action}: the cluster has {count} partitions and may have {max}",
   topic_holds_ids:
-    "Cannot add partitions to topic {topic}: it holds the ids of a workflow's jobs, and each of those could then start a second job. When no repeated id is expected, run `trilog topic alter {topic|word} --hold-ids off`, add the partitions, and run `trilog topic alter {topic|word} --hold-ids on`",
+    "Cannot add partitions to topic {topic}: it holds the ids of a workflow's jobs, and each of those could then start a second job. When no repeated id is expected, run `trilog topic alter {topic|argumentWord} --hold-ids off`, add the partitions, and run `trilog topic alter {topic|argumentWord} --hold-ids on`",
   no_broker_yet: "Cannot {action}: no broker is registered yet",
   too_few_brokers:
     "Cannot {action}: registered brokers: {servers}, alive: {running}; {needed} and {neededRunning} are needed",
