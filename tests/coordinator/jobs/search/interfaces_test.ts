@@ -100,8 +100,10 @@ Deno.test("the command prints no control character of a job, as a table or as JS
   }));
 
 Deno.test("a search of all queues names those that are unavailable, and one of a queue fails", () =>
-  scenario(async ({ world, client }) => {
+  scenario(async ({ world, client, wait }) => {
     for (const name of ["a", "b"]) await runAll(client.queue(name, { history: true }), [name]);
+    // A job can finish before the last replica of its history has started.
+    await wait(1_000);
     for (const { broker } of world.cluster.deployment.brokers) {
       broker.servedReplica("b.history", 0).isRestoring = () => true;
     }

@@ -256,6 +256,8 @@ Deno.test("a search says what retention has removed", () =>
     for (const job of jobs) await runAll(kept, [job]);
     await runAll(plain, jobs);
     await runAll(plain, ["last"]);
+    // A read appends any entries that were deferred, so that retention finds them all.
+    await searchOf(kept)();
     await wait(3_000);
     const all = await searchOf(kept)();
     assert(all.ids.length < 60);
