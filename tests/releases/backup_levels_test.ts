@@ -4,6 +4,7 @@
  */
 
 import { assert, assertEquals } from "@std/assert";
+import { crc32 } from "node:zlib";
 import { HIGHEST_LEVEL, SERVED_LEVEL } from "../../lib/base/levels.ts";
 import { readBackup } from "../../lib/cli/backup/backup_file.ts";
 import { Client } from "../../lib/client/mod.ts";
@@ -66,12 +67,15 @@ async function fill(client: Client): Promise<void> {
   });
 }
 
-/** Returns the parts of a file, without the time of the backup and the grouping of messages. */
-function contentOf(file: string): unknown[] {
+/** Returns the parts of a file, without what depends on its time or on the grouping of messages. */
+function contentOf(file: string): string[] {
+  const shortened = (_: string, value: unknown) =>
+    value instanceof Uint8Array ? `${value.length} bytes, CRC ${crc32(value)}` : value;
   return [...readBackup(file)].flatMap((part): unknown[] => {
     if (part.kind === "batch") return [...recordsOf(part.bytes)];
+    if (part.kind === "ages") return [{ ...part, ages: part.ages.map(({ to }) => to) }];
     return [part.kind === "cluster" ? { ...part, takenAtMs: 0 } : part];
-  });
+  }).map((item) => JSON.stringify(item, shortened));
 }
 
 async function assertRestoresInto(harness: Harness, previous: string, file: string): Promise<void> {
