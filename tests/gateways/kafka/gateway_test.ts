@@ -182,7 +182,7 @@ withClient.test("a request with large batches for many partitions is streamed pa
   assertEquals(await client.read(), null);
 });
 
-Deno.test("a batch that is too large when decompressed is split, and the order of requests is kept", async () => {
+Deno.test("a batch that is large only when decompressed is stored, and the order of requests is kept", async () => {
   await using world = await KafkaWorld.start(1, REAL);
   using client = await world.client("b1");
   const count = 4_000;
@@ -201,9 +201,9 @@ Deno.test("a batch that is too large when decompressed is split, and the order o
   const { batches: [last] } = await fetch(client, 2 * count + 2);
   assertEquals(displayText([...recordsOf(last)].at(-1)!.value!), lineOf(count - 1));
   const numbered = largeBatch(count, "gzip", PRODUCER);
-  assertEquals(await client.produce(numbered), [kafkaError.messageTooLarge, -1]);
+  assertEquals(await client.produce(numbered), [kafkaError.none, 2 * count + 6]);
   await client.send("Produce", 7, produceRequest(large, 0));
-  assertEquals(await client.produce(batchOf(1)), [kafkaError.none, 3 * count + 6]);
+  assertEquals(await client.produce(batchOf(1)), [kafkaError.none, 4 * count + 6]);
 });
 
 Deno.test("a large batch is abandoned when its client disconnects, unless it expects no response", async () => {
@@ -269,25 +269,28 @@ withClient.test("message sets of old producers are stored as record batches", as
   }
 });
 
-withClient.test("records are deleted up to an offset, batch by batch", async (client, world) => {
-  for (const count of [3, 2, 4]) await client.produce(batchOf(count));
-  const deleteBefore = async (offset: number) => {
-    const topics = [{ name: "g", partitions: [{ partitionIndex: 0, offset }] }];
-    const response = await client.ask("DeleteRecords", 1, { topics, timeoutMs: 1_000 });
-    const [{ errorCode, lowWatermark }] = response.topics[0].partitions;
-    return errorCode === kafkaError.none ? lowWatermark : -errorCode;
-  };
-  assertEquals(await deleteBefore(4), 3);
-  assertEquals((await fetch(client, 0)).errorCode, kafkaError.offsetOutOfRange);
-  assertEquals((await fetch(client, 3)).from, [3, 5]);
-  assertEquals(await deleteBefore(10), -kafkaError.offsetOutOfRange);
-  assertEquals(await deleteBefore(-1), 9);
-  assertEquals((await fetch(client, 9)).from, []);
-  assertEquals(world.audited, [
-    "anonymous: delete messages of g/0 before offset 3: done",
-    "anonymous: delete messages of g/0 before offset 9: done",
-  ]);
-});
+withClient.test(
+  "records are deleted up to an offset, also within a batch",
+  async (client, world) => {
+    for (const count of [3, 2, 4]) await client.produce(batchOf(count));
+    const deleteBefore = async (offset: number) => {
+      const topics = [{ name: "g", partitions: [{ partitionIndex: 0, offset }] }];
+      const response = await client.ask("DeleteRecords", 1, { topics, timeoutMs: 1_000 });
+      const [{ errorCode, lowWatermark }] = response.topics[0].partitions;
+      return errorCode === kafkaError.none ? lowWatermark : -errorCode;
+    };
+    assertEquals(await deleteBefore(4), 4);
+    assertEquals((await fetch(client, 0)).errorCode, kafkaError.offsetOutOfRange);
+    assertEquals((await fetch(client, 4)).from, [3, 5]);
+    assertEquals(await deleteBefore(10), -kafkaError.offsetOutOfRange);
+    assertEquals(await deleteBefore(-1), 9);
+    assertEquals((await fetch(client, 9)).from, []);
+    assertEquals(world.audited, [
+      "anonymous: delete messages of g/0 before offset 4: done",
+      "anonymous: delete messages of g/0 before offset 9: done",
+    ]);
+  },
+);
 
 Deno.test("metadata lists brokers by node id, and a leader for every partition", async () => {
   await using world = await KafkaWorld.start(2);
