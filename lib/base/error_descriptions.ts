@@ -205,8 +205,7 @@ export const ERROR_SECTIONS: readonly ErrorSection[] = [{
       "A message, a batch or the body of an HTTP request exceeds its [size " +
       "limit](limits.md#messages).",
       "Send less data, or raise the topic's limit with `trilog topic alter " +
-      "--max-message-bytes`. Upgrade a consumer of an earlier release that cannot read a large " +
-      "message.",
+      "--max-message-bytes`.",
     ],
     invalid_batch: [
       "A batch of messages is damaged or breaks a rule, for example because a message for a " +

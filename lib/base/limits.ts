@@ -25,7 +25,7 @@ export const limits = {
   kafkaLoginBytes: 60 * KIB,
   /** The size of a frame between peers. */
   peerFrameBytes: 8 * MIB,
-  /** The size of a request or response that carries a large batch, from feature level 3 on. */
+  /** The size of a request or response that carries a large batch. */
   largeFrameBytes: 17 * MIB,
   /** The number of values in one client frame. Each value takes up to about 50 bytes of memory. */
   clientFrameValues: 64 * KIB,
@@ -91,11 +91,6 @@ export const limits = {
   /** The counterparts of `recordBytes` and `batchBytes` for a batch that is stored in pieces. */
   largeRecordBytes: 16 * MIB + 96 * KIB,
   largeBatchBytes: 16 * MIB + 128 * KIB,
-  /**
-   * The uncompressed size of a Kafka client's compressed batch below feature level 3, where it is
-   * split into several batches for storage.
-   */
-  dividedBytes: 16 * MIB,
   /** The size of one entry's data in any Raft log. */
   entryBytes: 1 * MIB + 128 * KIB,
   /** The total size of the entries in one AppendEntries message. A single entry may exceed it. */
@@ -172,7 +167,7 @@ export const limits = {
   partitionGroups: 8_192,
   /** The size of the metadata that a Kafka client attaches to a committed offset. */
   offsetMetadataBytes: 4 * KIB,
-  /** The number of consumer groups at feature level 1. Later, each coordinator has a share of it. */
+  /** The number of consumer groups, of which each coordinator has a share. */
   groups: 4_096,
   /** The number of members of one consumer group. */
   groupMembers: 512,

@@ -103,7 +103,7 @@ const SERVER_METRICS = {
   ),
   trilog_disk_growing_topic_info: gauge(
     "Always 1. Producers have caused the recent growth of this topic, so `trilog explain` may offer " +
-      "to delete from it, until the disk has gained space. Servers of 0.9.0 lack this metric, and also count copies as growth.",
+      "to delete from it, until the disk has gained space.",
     "topic",
   ),
   trilog_memory_budget_bytes: gauge(

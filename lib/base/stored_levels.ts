@@ -26,8 +26,6 @@ export const HISTORY_LEVEL = SECOND_LEVEL;
 export const INCREMENTAL_HEARTBEATS_LEVEL = SECOND_LEVEL;
 /** A partition records and lists the offsets that an unclean recovery lost. */
 export const LOST_OFFSETS_LEVEL = SECOND_LEVEL;
-/** A partition reports which replicas and consumers have received a message. */
-export const MESSAGE_TRACING_LEVEL = SECOND_LEVEL;
 /** A cluster of fewer than three brokers can create topics. */
 export const MIN_REPLICAS_LEVEL = SECOND_LEVEL;
 /** Topics have options other than their retention limits. */
@@ -66,14 +64,8 @@ export const JOB_SCAN_LEVEL = THIRD_LEVEL;
 export const LARGE_BATCHES_LEVEL = THIRD_LEVEL;
 /** A consumer group may have 10,000 partitions and topics. */
 export const LARGE_GROUPS_LEVEL = THIRD_LEVEL;
-/** Every partition reports its current term to Kafka clients as the leader epoch. */
-export const LEADER_EPOCHS_LEVEL = THIRD_LEVEL;
-/** `trilog cluster level` names stored data that prevents the next level. */
-export const OBSTACLES_LEVEL = THIRD_LEVEL;
 /** Offsets carry their log index, so that a late decision cannot overwrite a newer offset. */
 export const OFFSET_ORDER_LEVEL = THIRD_LEVEL;
-/** Finished jobs are removed from segments that unfinished jobs keep alive. */
-export const OPEN_JOB_COMPACTION_LEVEL = THIRD_LEVEL;
 /** Brokers receive the topic options that apply to the batches of Kafka clients. */
 export const PRODUCE_OPTIONS_LEVEL = THIRD_LEVEL;
 /** Brokers register their public addresses, and handshakes tell them to clients. */
@@ -106,8 +98,6 @@ export const FOURTH_LEVEL = 4;
 export const EARLY_DELIVERY_LEVEL = FOURTH_LEVEL;
 /** An unknown Kafka producer starts at sequence number 0, unless the leader lets it resume. */
 export const FIRST_SEQUENCE_LEVEL = FOURTH_LEVEL;
-/** The dead letters of a FIFO queue are spread over partitions by their message group. */
-export const FIFO_LETTERS_LEVEL = FOURTH_LEVEL;
 /** Work groups store the results of jobs, and workers report progress. */
 export const JOB_RESULTS_LEVEL = FOURTH_LEVEL;
 /** Jobs have steps, waits and children, and coordinators send their messages from an outbox. */
@@ -124,8 +114,6 @@ export const INSPECT_PERMISSION_LEVEL = FOURTH_LEVEL;
 export const TICK_GAPS_LEVEL = FOURTH_LEVEL;
 /** A work group records the deliveries of the jobs that were released at the second level. */
 export const KEY_CLAIMS_LEVEL = FOURTH_LEVEL;
-/** A quiescent partition replicates occasional writes without waking. */
-export const QUIESCENT_WRITES_LEVEL = FOURTH_LEVEL;
 /** A key-value store postpones the expiry of its keys when the time of its log steps forward. */
 export const TIME_STEPS_LEVEL = FOURTH_LEVEL;
 /** Managers and coordinators repeat the checks of a user where a change could have overtaken them. */
@@ -140,8 +128,6 @@ export const FIFTH_LEVEL = 5;
 export const WORKER_IDENTITY_LEVEL = FIFTH_LEVEL;
 /** The save of a cursor may send messages. */
 export const SAVE_MESSAGES_LEVEL = FIFTH_LEVEL;
-/** The messages that a job sends have a header from which their idempotency keys derive. */
-export const SENT_ORIGINS_LEVEL = FIFTH_LEVEL;
 /** A time step does not age the job ids, producers, requests and waits from after its jump. */
 export const BACKDATED_STATE_LEVEL = FIFTH_LEVEL;
 /** A backup may ask to delay commits and signals for longer than the servers' default. */
@@ -156,8 +142,6 @@ export const CHILD_TIMEOUTS_LEVEL = FIFTH_LEVEL;
 export const DEAD_CHILDREN_LEVEL = FIFTH_LEVEL;
 /** A reset reports no child as lost that its group will scan again. */
 export const RESCANNED_CHILDREN_LEVEL = FIFTH_LEVEL;
-/** The managers answer a long poll for the topics. Servers poll earlier managers instead. */
-export const TOPIC_DIRECTORY_LEVEL = FIFTH_LEVEL;
 /** The managers remember their newest requests regardless of age. */
 export const KEPT_REQUESTS_LEVEL = FIFTH_LEVEL;
 /** A leader makes all replicas evict results, errors and senders to fit their memory. */
@@ -170,10 +154,6 @@ export const DEBOUNCE_LEVEL = FIFTH_LEVEL;
 export const INCOMPLETE_LISTS_LEVEL = FIFTH_LEVEL;
 /** A work group may copy its finished jobs to a topic. */
 export const JOB_HISTORY_LEVEL = FIFTH_LEVEL;
-/** Brokers and coordinators search for jobs. */
-export const JOB_SEARCH_LEVEL = FIFTH_LEVEL;
-/** A coordinator finds the jobs that have a key. */
-export const KEY_FILTER_LEVEL = FIFTH_LEVEL;
 
 /** The sixth level is released. */
 export const SIXTH_LEVEL = 6;
@@ -206,14 +186,10 @@ export const CHANGED_TOPICS_LEVEL = SIXTH_LEVEL;
 export const CONDITIONAL_OPTIONS_LEVEL = SIXTH_LEVEL;
 /** A search may ignore the white space around JSON's punctuation. */
 export const JSON_SPACING_LEVEL = SIXTH_LEVEL;
-/** Clients read the retention of a history from its topics. */
-export const TOPIC_RETENTION_LEVEL = SIXTH_LEVEL;
 
 /** The seventh level is released. */
 export const SEVENTH_LEVEL = 7;
 
-/** A broker's new replicas may be durable only through a creation record. */
-export const CREATION_RECORDS_LEVEL = SEVENTH_LEVEL;
 /** Steps store failures and restart timeouts, topics hold ids, and reruns replace their originals. */
 export const WORKFLOWS_LEVEL = SEVENTH_LEVEL;
 /** A list of jobs says since when each running one has been with its worker. */
@@ -239,23 +215,11 @@ export const HISTORY_FILES_LEVEL = EIGHTH_LEVEL;
 /** The state and the snapshot that a server of `make` stores have checksums. */
 export const EMBEDDED_CHECKSUMS_LEVEL = EIGHTH_LEVEL;
 
-/** A quiescent coordinator partition replicates occasional writes without waking. */
-export const QUIESCENT_COORDINATORS_LEVEL = EIGHTH_LEVEL;
-/** A group that stays quiescent during writes also stays so during linearizable reads. */
-export const QUIESCENT_READS_LEVEL = EIGHTH_LEVEL;
-
-/** A backup can omit the messages of a topic. */
-export const OMITTED_MESSAGES_LEVEL = EIGHTH_LEVEL;
 /** A backup saves the ages of messages, from which retention can continue after a restore. */
 export const RESTORED_AGES_LEVEL = EIGHTH_LEVEL;
 
 /** An operator can name the rack whose brokers lead the partitions. */
 export const LEADER_RACK_LEVEL = EIGHTH_LEVEL;
-
-/** Brokers tell their clients which other brokers have gone silent. */
-export const SILENCE_REPORTS_LEVEL = EIGHTH_LEVEL;
-/** A filling disk stops streams before jobs, and brokers tell each other whom they refuse. */
-export const DISK_MARGIN_LEVEL = EIGHTH_LEVEL;
 
 /** Workflows have versions, restarts, messages at the end, signal ids and larger values. */
 export const WORKFLOW_VERSIONS_LEVEL = EIGHTH_LEVEL;
@@ -283,9 +247,6 @@ export const OMITTED_PARTICIPANTS_LEVEL = NINTH_LEVEL;
 export const LATE_SIGNALS_LEVEL = NINTH_LEVEL;
 /** A listed job names the cancelled job whose end it awaits. */
 export const AWAITED_JOBS_LEVEL = NINTH_LEVEL;
-
-/** A server that supports this level tells a caller, on request, how many of its bytes have arrived. */
-export const RECEIPTS_LEVEL = NINTH_LEVEL;
 
 /** Steps may return large values, which are stored in value partitions. */
 export const LARGE_VALUES_LEVEL = NINTH_LEVEL;

@@ -45,7 +45,7 @@ export function copySigningKey(
     if (stored.key !== null) return timer.cancel();
     if (isRequesting || !users.required) return;
     isRequesting = true;
-    // After a failure, such as a full disk or a leader of an earlier release, the next check retries.
+    // After a failure, such as a full disk, the next check retries.
     requestKey().then(({ key }) => stored.store(key)).catch(
       logFailure(logger, "cannot store the cluster's signing key yet"),
     )

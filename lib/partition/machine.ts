@@ -8,7 +8,6 @@
 import { TrilogError } from "../base/errors.ts";
 import { levelOf } from "../base/levels.ts";
 import {
-  BACKDATED_STATE_LEVEL,
   FIRST_SEQUENCE_LEVEL,
   HISTORY_FILES_LEVEL,
   LATE_COPIES_LEVEL,

@@ -17,10 +17,6 @@ import { harmlessBecause, MANAGERS_CHANGE, unprotected } from "../base/requests/
 export type Permission = "produce" | "inspect" | "consume" | "admin";
 export const permissions: readonly Permission[] = ["produce", "inspect", "consume", "admin"];
 
-export function isInspectGrant({ right }: { readonly right: Permission }): boolean {
-  return right === "inspect";
-}
-
 const anyPermission = t.word(...permissions);
 const firstPermissions = t.word<Permission>("produce", "consume", "admin");
 

@@ -89,7 +89,7 @@ Deno.test("a runaway topic is not cut again after its limit has freed space", as
   assertMatch(explainServerMetrics(server.evidence())[0].command, /topic describe logs/);
 });
 
-Deno.test("a topic that a server of 0.9.0 reports as growing is named, but not cut", async () => {
+Deno.test("a topic that has grown without its producers is named, but not cut", async () => {
   const { server } = await startUnevenCores();
   server.write(server.add("logs", 0), 100 * MIB, 0);
   await server.settle();

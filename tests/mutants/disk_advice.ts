@@ -19,7 +19,7 @@ export const diskAdviceMutants: readonly Mutant[] = [
     file: "lib/monitor/explain/reports/disk_reports.ts",
     find: "trilog_disk_growing_topic_info",
     put: "trilog_disk_recent_growth_bytes",
-    breaks: "An idle topic is cut because a server of 0.9.0 has rebuilt its replica.",
+    breaks: "An idle topic is cut because a server has rebuilt its replica.",
     killers,
   },
   {

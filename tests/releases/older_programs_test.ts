@@ -30,7 +30,8 @@ fromOlder(
     ) {
       const address = freeAddress();
       const flags = ["--listen", address, "--data", harness.temporaryDirectory()];
-      await harness.startCommand(server, "server", ...flags).line("stderr", /registered/);
+      const process = harness.startCommand(server, "server", ...flags);
+      await process.line("stderr", /registered/);
       const { code, stderr } = await harness.runWith(client, [
         "topic",
         "list",
@@ -43,7 +44,9 @@ fromOlder(
       const path = join(await sourcesOf(LEVEL_8_RELEASE), "lib/queue/client/mod.ts");
       const { Client } = await import(toFileUrl(path).href);
       const refusal = await Client.connect({ bootstrap: [address] }).catch((thrown) => thrown);
-      assertStringIncludes(refusal.message, expected);
+      // Without a token, the library shows no text of the server, which therefore logs it.
+      assertEquals(refusal.code, "unsupported_version");
+      await process.line("stderr", /refused a program.*older than trilog/);
     }
   },
 );

@@ -770,7 +770,6 @@ export const INTERNAL_LIMITS: readonly (keyof typeof limits)[] = [
   "connectionQueueBytes",
   "largeRecordBytes",
   "largeBatchBytes",
-  "dividedBytes",
   "entryBytes",
   "appendBytes",
   "inflightBytes",

@@ -115,10 +115,9 @@ export class KvClient extends AppClient<typeof kvApp, KvBackend> {
     const range = { prefix: request.prefix, after: EMPTY_BYTES, limit: Number.MAX_SAFE_INTEGER };
     try {
       const response = await listAtOneRevision(source, range);
-      if (response.kind === "page") return { kind: "entries", items: response.items, more: false };
-      // The nodes of releases before feature level 3 know only pages without a revision.
-      const isUnknown = response.kind === "refused" && response.code === "malformed";
-      return isUnknown ? await super.queryPages(request, attempts) : response;
+      return response.kind === "page"
+        ? { kind: "entries", items: response.items, more: false }
+        : response;
     } catch (thrown) {
       attempts.error = toTrilogError(thrown);
       return null;

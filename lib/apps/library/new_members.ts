@@ -5,12 +5,12 @@
 
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { flag, whole } from "../../base/encoding/codec.ts";
-import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { TrilogError } from "../../base/errors.ts";
 import { READ } from "../../base/requests/effects.ts";
 import { type Clock, sleep } from "../../base/time/clock.ts";
 import type { Examiner } from "../../consensus/node/candidate_checks.ts";
 import type { Node } from "../../consensus/node/node.ts";
-import { type JoinRequest, nodeStatusCodec, STATUS_METHOD } from "../../consensus/node/protocol.ts";
+import { type JoinRequest } from "../../consensus/node/protocol.ts";
 import type { MachineAdapter } from "./adapter.ts";
 import type { Confirmation } from "./confirmation.ts";
 import { knownVersionAt } from "./upgrade.ts";
@@ -22,10 +22,6 @@ const VERSION_TIMEOUT_MS = 400;
 const CONFIRMATION_WAIT_MS = 10_000;
 const CALL_TIMEOUT_MS = 5_000;
 const POLL_MS = 10;
-/** A learner that has caught up applies the leader's last entries within this time. */
-const APPLY_MS = 1_000;
-/** A member that has diverged has found that out and stopped within this time. */
-const PROBATION_MS = 3_000;
 
 /** The parts of a `Member` that this module uses. They are read late, once the member has them. */
 interface LocalMember {
@@ -79,31 +75,9 @@ async function requireSameState(member: LocalMember, learner: JoinRequest): Prom
   const { node, adapter } = member;
   const address = node.replica!.addressOf(learner.replicaId) ?? learner.address;
   const options = { deadlineMs: CONFIRMATION_WAIT_MS + CALL_TIMEOUT_MS, skipsBackoff: true };
-  let isConfirmed: boolean;
-  try {
-    const position = whole.encode(adapter.position);
-    const response = await node.process.caller.call(address, CONFIRMED_METHOD, position, options);
-    isConfirmed = flag.decode(response, "confirmation");
-  } catch (thrown) {
-    if (toTrilogError(thrown).code !== "unknown_method") throw thrown;
-    isConfirmed = await survivesProbation(member, address);
-  }
-  if (isConfirmed) return;
+  const position = whole.encode(adapter.position);
+  const response = await node.process.caller.call(address, CONFIRMED_METHOD, position, options);
+  if (flag.decode(response, "confirmation")) return;
   const reason = "it is still applying the log, or too few voters have confirmed its state";
   throw new TrilogError("unavailable", `Cannot make ${learner.name} a voter yet: ${reason}`);
-}
-
-/** A member with trilog 0.9.0 cannot be asked for its confirmation, but it stops if it diverges. */
-async function survivesProbation(
-  { node, clock }: LocalMember,
-  address: string,
-): Promise<boolean> {
-  const { appliedIndex } = node.replica!;
-  for (const waitMs of [APPLY_MS, PROBATION_MS]) {
-    await sleep(clock, waitMs);
-    const options = { deadlineMs: CALL_TIMEOUT_MS };
-    const response = await node.process.caller.call(address, STATUS_METHOD, null, options);
-    if (nodeStatusCodec.decode(response, "status").applied < appliedIndex) return false;
-  }
-  return true;
 }

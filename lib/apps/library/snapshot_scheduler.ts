@@ -174,7 +174,6 @@ export class SnapshotScheduler {
     let hasTransferred = false;
     for (let sinceMs = clock.monotonicMs(); !this.isStopped && this.needsTurn;) {
       const outcome = await turns.ask();
-      if (outcome === "unsupported") return false;
       if (outcome === "granted") {
         const isLong = turns.lastBlockedMs >= electionTimeoutMs / 2;
         if (!this.replica.isLeader || !isLong || hasTransferred) return true;

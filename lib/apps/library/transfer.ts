@@ -67,10 +67,6 @@ export async function transferLeadership(
       else if (await isConfirmedLeader(node, name, remainingMs())) return;
     } catch (thrown) {
       const error = toTrilogError(thrown);
-      if (error.code === "unknown_method") {
-        const state = `the leader ${leader} runs an older trilog. Deploy the new release there`;
-        throw failure("unsupported_version", name, state);
-      }
       if (!error.retryable) throw error;
       mayHaveStarted ||= error.outcomeUnknown;
       reason = sentenceOf(error);

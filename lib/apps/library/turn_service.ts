@@ -1,7 +1,7 @@
 /** Members ask their leader for turns at blocking snapshots, and tell it when a turn has ended. */
 
 import { type Decoded, flag, nullable, record, token, whole } from "../../base/encoding/codec.ts";
-import { toTrilogError } from "../../base/errors.ts";
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { harmlessBecause } from "../../base/requests/effects.ts";
 import type { Replica } from "../../consensus/multiraft/replica.ts";
 import type { Node } from "../../consensus/node/node.ts";
@@ -18,8 +18,8 @@ const requestCodec = record({
 });
 type TurnRequest = Decoded<typeof requestCodec>;
 
-/** `unsupported` stands for a leader whose release has no turns, and null for no answer. */
-export type TurnOutcome = TurnAnswer | "released" | "unsupported" | null;
+/** Null stands for no answer. */
+export type TurnOutcome = TurnAnswer | "released" | null;
 
 const CALL_MS = 1_000;
 /** The timeout of a stopping member's calls. Its leader may be blocked in a stop of its own. */
@@ -54,10 +54,9 @@ export class TurnService {
     const address = leader === null ? undefined : replica!.addressOf(leader);
     if (address === undefined) return null;
     const options = { deadlineMs: isLast ? LAST_CALL_MS : CALL_MS, skipsBackoff: true };
-    return await caller.call(address, TURN_METHOD, requestCodec.encode(request), options).then(
-      (outcome) => outcome as TurnOutcome,
-      (thrown) => toTrilogError(thrown).code === "unknown_method" ? "unsupported" : null,
-    );
+    const outcome = await caller.call(address, TURN_METHOD, requestCodec.encode(request), options)
+      .catch(ignoreBecause("the scheduler asks again, or proceeds without a turn"));
+    return (outcome ?? null) as TurnOutcome;
   }
 
   private answer({ member, blockedMs, isLast }: TurnRequest): TurnOutcome {

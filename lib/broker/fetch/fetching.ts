@@ -133,8 +133,7 @@ export class FetchService {
     // be beyond the last stable offset if the client reads uncommitted messages, or looked up the
     // end offset before a transaction began.
     const endOffset = Math.max(reader.end, request.offset);
-    // The transactional flag is cleared, because clients of the first releases do not support it
-    // and newer clients do not need it.
+    // The transactional flag is cleared, because the outcome has been applied here.
     const batches = reader.batches.map(clearTransactional);
     return { batches, startOffset, endOffset, isLarge: reader.hasLargeBatch };
   }

@@ -59,7 +59,7 @@ export function leaderViewOf(
  * Returns the stable membership in a leader's status, or null during a membership change. The
  * initial membership is not stored in a log entry, and neither is a membership that comes from a
  * snapshot. In these two cases the returned index is the one before the start of the log. It is at
- * least 1, because entry 1 is always the first leader's no-op.
+ * least 1, because entry 1 is always the first leader's raise of the level or its no-op.
  *
  * The managers store each higher index, so it follows the start of the log only up to
  * `membershipSince`. No earlier leader can have reported a higher index than that.

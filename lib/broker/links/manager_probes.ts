@@ -61,7 +61,7 @@ export class ManagerProbes {
       PROBE_TIMEOUT_MS,
     ).then(
       (response) => ({ isWorking: true, reached: response.reached }),
-      // A manager of an earlier release answers that it does not know the method.
+      // A refusal shows a working link too.
       (thrown) => ({ isWorking: toTrilogError(thrown).answered, reached: [] }),
     );
     return { peer, isWorking, isHeard: false, reached };

@@ -6,7 +6,6 @@
  */
 
 import type { Clock } from "../../base/time/clock.ts";
-import { toTrilogError } from "../../base/errors.ts";
 import { every, type PeriodicTask } from "../../base/async/periodic.ts";
 import type { Access } from "../../protocol/access/access.ts";
 import { callMethod, type Calls } from "../../protocol/calls.ts";
@@ -25,8 +24,8 @@ export interface UserOffersOptions {
 
 const CHECK_INTERVAL_MS = 200;
 const REQUEST_MS = 2_000;
-/** The delay before an offer is repeated. A server of an earlier release may be upgraded meanwhile. */
-const RETRY_MS = { unreachable: 1_000, unsupported: 30_000 };
+/** The delay before an offer is repeated. */
+const RETRY_MS = 1_000;
 /**
  * The interval at which a server that was sent the users is asked for its version again. A manager
  * keeps them only in memory, so a restart takes it back to the users in its log.
@@ -82,10 +81,7 @@ export class UserOffers {
     this.offer(method, address, receiver).then((version) => {
       const trustedUntilMs = version === receiver.sentVersion ? nowMs + RECHECK_MS : Infinity;
       Object.assign(receiver, { version, trustedUntilMs, nextMs: 0 });
-    }, (thrown) => {
-      const reason = toTrilogError(thrown).retryable ? "unreachable" : "unsupported";
-      receiver.nextMs = clock.monotonicMs() + RETRY_MS[reason];
-    });
+    }, () => receiver.nextMs = clock.monotonicMs() + RETRY_MS);
   }
 
   /** Returns the receiver's version. Most have heard from the managers, and are sent no users. */

@@ -15,7 +15,7 @@ import {
 } from "../../protocol/batch/batch_header.ts";
 import type { Principal } from "../../consensus/net/handshake/credentials.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
-import { recordsAsStored, validateBatch } from "../../protocol/batch/batch_reader.ts";
+import { validateBatch } from "../../protocol/batch/batch_reader.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/method.ts";
 import type { produceMethod } from "../../protocol/mod.ts";
 import { encodeCommand, produceResponse } from "../../partition/commands.ts";
@@ -149,18 +149,6 @@ export function checkBatch(partition: ServedPartition, batch: Uint8Array): Batch
   }
   if (keyless?.length) throw new MissingKeysError(partition.label, keyless);
   return header;
-}
-
-/** Throws if the topic is compacted and a message in the batch has no key. */
-export function requireKeys(partition: ServedPartition, batch: Uint8Array): void {
-  if (partition.compaction() === null) return;
-  const indexes: number[] = [];
-  let at = 0;
-  for (const { key } of recordsAsStored(batch)) {
-    if (key === null) indexes.push(at);
-    at += 1;
-  }
-  if (indexes.length > 0) throw new MissingKeysError(partition.label, indexes);
 }
 
 /**

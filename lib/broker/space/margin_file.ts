@@ -3,7 +3,7 @@
  * space after a restart. It stores the growing topic too, because that can then grow no further.
  * The file is never synced, and a part that fails its check counts as absent.
  *
- *      0  f64  the margin, twice; releases up to 0.9.0 read and write only this part
+ *      0  f64  the margin, twice, as its own check
  *     16  u32  CRC-32C of the rest
  *     20  f64  the topic's growth
  *     28  f64  the free space when it was named

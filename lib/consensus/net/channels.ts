@@ -9,17 +9,15 @@
  *     [4, error]                           the last frame before a side closes the connection
  *     [5, reading, disk, fitness]          a ping from the peer that dialled
  *     [6, reading, isOneWay]               its pong; the flag is absent unless the reverse dial fails
- *     [7]                                  asks for receipts, from feature level 9 on
+ *     [7]                                  asks for receipts
  *     [7, position]                        a receipt, with the number of bytes read from the caller
  *     [8, id]                              asks a caller that gets receipts whether it still awaits
  *                                          a call, which it confirms with the same frame
  *
- * A failed response has the error's subcode as its result, or else the list of its phrases. Releases
- * up to 0.9.0 refuse a longer error or frame, and accept a subcode only as a bare string. If an error
- * has both, its phrases therefore precede it in a response with the id 0, which no call has.
+ * A failed response has the error's subcode as its result, or else the list of its phrases. If an error
+ * has both, its phrases precede it in a response with the id 0, which no call has.
  *
- * Only managers and brokers send the two reports. Releases up to feature level 3 send neither those
- * nor a clock reading, release 0.5.0 sends only a broker's disk, and all ignore further fields.
+ * Only managers and brokers send the two reports. A receiver ignores further fields.
  */
 
 import { errorToWire, TrilogError } from "../../base/errors.ts";

@@ -58,21 +58,3 @@ export interface Sockets {
   /** Binds `host:port`. Throws `address_in_use` or `invalid_argument` if that fails. */
   listen(address: string): Listener;
 }
-
-/** Returns sockets that call `onProgress` when a dial has succeeded, and when it has read bytes. */
-export function observedSockets(sockets: Sockets, onProgress: () => void): Sockets {
-  return {
-    listen: (address) => sockets.listen(address),
-    async connect(...target) {
-      const socket = await sockets.connect(...target);
-      onProgress();
-      return wrappedSocket(socket, {
-        async read(into) {
-          const count = await socket.read(into);
-          if (count !== null) onProgress();
-          return count;
-        },
-      });
-    },
-  };
-}

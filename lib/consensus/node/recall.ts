@@ -100,6 +100,6 @@ export class RecallSender {
  * level may be unable to take a recall, but the refusal of the dial has shown its cluster.
  */
 function showsConflict(ofDial: TrilogError, ofRecall: TrilogError): boolean {
-  const isOtherVersion = ["unknown_method", "unsupported_version"].includes(ofRecall.code);
+  const isOtherVersion = ofRecall.code === "unsupported_version";
   return ofRecall.code === "superseded" || (ofDial.code === "wrong_cluster" && isOtherVersion);
 }

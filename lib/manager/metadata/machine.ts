@@ -12,7 +12,7 @@ import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
 import { concatBytes, utf8 } from "../../base/encoding/bytes.ts";
 import { levelOf, SERVED_LEVEL } from "../../base/levels.ts";
-import { BACKDATED_STATE_LEVEL, FIRST_LEVEL } from "../../base/stored_levels.ts";
+import { FIRST_LEVEL } from "../../base/stored_levels.ts";
 import { limits } from "../../base/limits.ts";
 import { mixOf } from "../../base/encoding/mix.ts";
 import { pack, type Packable, packListHead, unpack } from "../../base/encoding/msgpack.ts";

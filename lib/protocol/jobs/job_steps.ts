@@ -184,13 +184,6 @@ const stepRequest = t.record({
 });
 export type StepRequest = t.Decoded<typeof stepRequest>;
 
-/** Returns whether a request or a stored step is a wait for children that has a deadline. */
-export function hasChildTimeout(
-  { kind, forMs, untilMs }: Pick<StepRequest, "kind" | "untilMs"> & { forMs?: number | null },
-): boolean {
-  return kind === "children" && (forMs ?? untilMs) !== null;
-}
-
 const stepResponse = t.record({
   /**
    * - `stored` means that the step has a value, or that the wait has its answer.

@@ -34,14 +34,6 @@ async function clusterOf(seed, names, Machine) {
   };
 }
 
-/** Makes a member answer as one with trilog 0.9.0 does. */
-function dropConfirmedMethod({ member }) {
-  const { caller } = member.node.process;
-  const call = caller.call.bind(caller);
-  caller.call = (address, method, ...rest) =>
-    call(address, method === "app.confirmed" ? "app.absent" : method, ...rest);
-}
-
 for (const names of ["a", "abc"]) {
   for (const commands of [0, 1]) {
     Deno.test(`${names} with ${commands} commands refuses a member with an older machine`, async () => {
@@ -85,13 +77,12 @@ Deno.test("an older machine whose version is not learnt at admission stays a lea
 });
 
 for (const Release of [BankWithRetroactiveFee, BankWithoutOldRule]) {
-  for (const [seed, isOldTrilog] of [[1, false], [2, false], [3, true]]) {
+  for (const seed of [1, 2]) {
     Deno.test(`a learner that diverges under ${Release.name} never votes (seed ${seed})`, async () => {
       const { members, call, add, roleOfNew, deploy } = await clusterOf(seed, "a", Bank);
       await call((node) => node.propose(DEPOSIT));
       await deploy("a", Release);
       await call((node) => node.upgrade());
-      if (isOldTrilog) dropConfirmedMethod(members.running.a);
       await deploy("n", Release);
       assertEquals(await add(), "learner");
       const { code, message } = members.running.n.failure;

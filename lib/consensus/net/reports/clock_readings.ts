@@ -18,7 +18,7 @@ export interface ClockReading {
   readonly wallMs: number;
   readonly nowMs: number;
   readonly settledMs: number;
-  /** It is absent if the process knows of no jump, or belongs to release 0.5.0 or an earlier one. */
+  /** It is absent if the process knows of no jump. */
   readonly steps?: t.Decoded<typeof stepReports>;
 }
 

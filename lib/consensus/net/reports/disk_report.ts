@@ -8,9 +8,9 @@ export interface DiskReport {
   readonly isFull: boolean;
   /** The bytes that cleanup can still write, or `Infinity` if that is unknown. */
   readonly roomBytes: number;
-  /** It is absent for a manager, and for a broker of an earlier release, which also ignores it. */
+  /** It is absent for a manager. */
   readonly memory?: MemoryReport | undefined;
-  /** It is absent if there is nothing to report, and for releases up to 0.8.0, which ignore it. */
+  /** It is absent if there is nothing to report. */
   readonly margin?: MarginReport | undefined;
 }
 
@@ -25,14 +25,13 @@ export interface MemoryReport {
   readonly budgetBytes: number;
   /** The shares of the budget that are used up. A later release may add names. */
   readonly usedUp: readonly string[];
-  /** It is empty for a broker of 0.6.0, which also ignores it. */
   readonly tables: readonly TableReport[];
 }
 
 /** The name in {@link MemoryReport.usedUp} that stands for the memory of the whole process. */
 export const WHOLE_PROCESS = "process";
 
-/** The state that is assumed of a peer that reports nothing, such as one of an earlier release. */
+/** The state that is assumed of a peer that reports nothing. */
 export const NO_DISK_REPORT: DiskReport = { isFull: false, roomBytes: Infinity };
 
 /**

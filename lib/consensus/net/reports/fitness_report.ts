@@ -18,7 +18,7 @@ export interface FitnessReport {
   readonly linkEnds: readonly ReplicaId[];
   /** Whether the disk has been slow recently, even if not for long enough to get a penalty. */
   readonly hasSlowSyncs: boolean;
-  /** Whether the event loop has been late recently. Releases up to 0.6.0 do not report it. */
+  /** Whether the event loop has been late recently. */
   readonly isLate: boolean;
   /** The sustained delay of the event loop in whole milliseconds, or 0 from those releases. */
   readonly loopDelayMs: number;
