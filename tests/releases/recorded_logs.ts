@@ -8,6 +8,7 @@ import { brotliCompressSync, brotliDecompressSync, constants } from "node:zlib";
 import { join } from "@std/path";
 import { pack, unpack } from "../../lib/base/encoding/msgpack.ts";
 import type { StateMachine } from "../../lib/consensus/multiraft/state_machine.ts";
+import { restoreState } from "../../lib/consensus/multiraft/snapshots/state_stream.ts";
 import { MACHINES } from "./machine_sources.ts";
 
 /** `command` is null if the entry was emptied. */
@@ -41,14 +42,24 @@ export function readRecordings(name: string): Recording[] {
   return unpack(bytes) as unknown as Recording[];
 }
 
-/** Applies a log to a new state machine of this build. */
+/**
+ * Applies a log to a new state machine of this build. Halfway through, a second one starts from a
+ * checkpoint of the first, as after a restart. Its twin must therefore read this build's checkpoint.
+ */
 export function replay([name, snapshot, entries]: RecordedLog): void {
   const [Machine] = MACHINES.find(([one]) => one.name === name)!;
-  const machine: StateMachine = new Machine();
-  if (snapshot !== null) machine.restore(snapshot);
-  for (const [index, term, timeMs, level, command] of entries) {
+  const first: StateMachine = new Machine();
+  if (snapshot !== null) first.restore(snapshot);
+  const machines = [first];
+  for (const [at, [index, term, timeMs, level, command]] of entries.entries()) {
     const context = { index, term, timeMs, level };
-    if (command === null) machine.applyEmptied!(context);
-    else machine.apply(command, context);
+    for (const machine of machines) {
+      if (command === null) machine.applyEmptied!(context);
+      else machine.apply(command, context);
+    }
+    if (at !== entries.length >> 1) continue;
+    const restarted = new Machine();
+    restoreState(restarted, first.freeze?.(level) ?? [first.snapshot(level)]);
+    machines.push(restarted);
   }
 }
