@@ -353,7 +353,7 @@ Deno.test("reads that found no free descriptor are retried by one timer, however
 
 /** Returns a partitioned leader with entries that no other node has, some of which are corrupt. */
 async function withCorruptTail(count = 20) {
-  const { cluster, leader: deposed, others } = await written(3, 15);
+  const { cluster, leader: deposed, others } = await written(3, 10);
   cluster.isolate(deposed);
   const replica = cluster.replica(deposed);
   const first = replica.raft.lastIndex + 1;

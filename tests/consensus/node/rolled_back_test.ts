@@ -121,7 +121,7 @@ Deno.test("a claim is checked within its term, against the log as it was opened"
 });
 
 Deno.test("a claim about promises of this start or of an earlier incarnation proves no rollback", () => {
-  const follower = openedWith(3, 15);
+  const follower = openedWith(3, 10);
   follower.recordSent(accepted(3, 70));
   assertEquals(follower.isForgotten({ index: 70, term: 3 }), false);
   assertEquals(follower.isForgotten({ index: 71, term: 3 }), true);
@@ -145,7 +145,7 @@ Deno.test("a leader's heartbeat promises what it has stored, and nothing while i
 
 Deno.test("promises of a later term do not hide those of an earlier term", () => {
   const member = openedWith(0, 0);
-  const back = openedWith(3, 15);
+  const back = openedWith(3, 10);
   member.recordReceived(accepted(3, 50));
   back.recordSent(accepted(4, 60));
   member.recordReceived(accepted(4, 60));

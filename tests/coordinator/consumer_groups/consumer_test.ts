@@ -37,7 +37,7 @@ function expected(partitions: number, count: number): string[] {
 }
 
 Deno.test("a single consumer gets all messages in order, and stop commits them", async () => {
-  await using world = await worldWithMessages(3, 15);
+  await using world = await worldWithMessages(3, 10);
   const member = world.consume(["t"]);
   await world.pass(2 * second);
   produceToAll(world, 3, 10, 5);

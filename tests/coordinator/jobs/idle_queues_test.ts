@@ -47,7 +47,7 @@ async function workPerMinute(cluster: VirtualCluster) {
 }
 
 Deno.test("idle queues: periodic work does not grow with their number", async () => {
-  const cluster = await VirtualCluster.start(1, OPTIONS);
+  const cluster = await VirtualCluster.start(3, OPTIONS);
   const [few, many] = [16, 48];
   const workers = await createQueues(cluster, 0, few);
   await cluster.run(35_000);

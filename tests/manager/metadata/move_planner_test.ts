@@ -97,7 +97,7 @@ Deno.test("nothing is planned for a balanced cluster", () => {
 });
 
 Deno.test("brokers that joined get their share, a few partitions at a time", () => {
-  const cluster = stableCluster(3, 15);
+  const cluster = stableCluster(3, 10);
   cluster.register("b4");
   cluster.register("b5");
   assertEquals(planMoves(cluster.machine.state, off), []);
@@ -107,7 +107,7 @@ Deno.test("brokers that joined get their share, a few partitions at a time", () 
 });
 
 Deno.test("moves in progress count towards the limit on concurrent moves", () => {
-  const cluster = stableCluster(3, 15);
+  const cluster = stableCluster(3, 10);
   cluster.register("b4");
   const moves = planMoves(cluster.machine.state, auto);
   assertEquals(moves.length, 4);
@@ -218,7 +218,7 @@ Deno.test("replicas that share a rack are spread again when a broker of another 
 });
 
 Deno.test("a plan of another term, or for another placement, changes nothing", () => {
-  const cluster = stableCluster(3, 15);
+  const cluster = stableCluster(3, 10);
   cluster.register("b4");
   const moves = planMoves(cluster.machine.state, auto);
   const before = cluster.machine.snapshot();
