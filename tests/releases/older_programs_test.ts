@@ -68,10 +68,12 @@ fromOlder(
 
     await replace(harness, first, present, false);
     await first.process.line("stderr", /older than trilog/);
-    await cluster.runOk(["produce", "t"], "2\n");
+    // The others have dialled it many times before its first request to the managers times out.
+    await first.process.line("stderr", /cannot send a heartbeat/);
     assert(servers.every(({ process }) => !process.exited));
     await replace(harness, first, older, false);
     await cluster.allOk();
+    await cluster.runOk(["produce", "t"], "2\n");
 
     for (const server of [first, second]) await replace(harness, server, present, false);
     assertEquals(await third.process.status(), 1);
