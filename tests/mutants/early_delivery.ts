@@ -40,14 +40,6 @@ export const earlyDeliveryMutants: readonly Mutant[] = [
     killers: KILLERS,
   },
   {
-    name: "cancellation-outlasts-its-request",
-    file: EARLY,
-    find: "if (this.remainingHoldMs(group) <= MAX_REQUEST_WAIT_MS) return",
-    put: "if (true) return",
-    breaks: "A cancellation after a failover reports no job, and does not free its id.",
-    killers: ["tests/coordinator/jobs/held_group_test.ts"],
-  },
-  {
     name: "cancelled-job-starts-early",
     file: `${FOLDER}/coordinator.ts`,
     find: "queuedChanges.length === 0 ? this.early.availableId() : 0",

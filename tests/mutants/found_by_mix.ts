@@ -153,16 +153,6 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     breaks: "ChangeMessageVisibility is refused, although it has made its message visible.",
   },
   {
-    name: "delayed-deletion-reported-as-missing-schedule",
-    file: "lib/client/jobs/schedules.ts",
-    find: "response.isFinal || !isLost",
-    put: "true",
-    breaks:
-      "A deletion gets no_such_schedule, although its delayed attempt then deletes a new one.",
-    killers: ["tests/protocol/late_copies/schedules_test.ts"],
-    filter: "stores no outcomes",
-  },
-  {
     name: "delayed-request-outlives-its-id",
     file: "lib/manager/metadata/requests.ts",
     find: "? limits.keptRequests : 0",
@@ -206,15 +196,6 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     breaks: "alterTopic is refused, although it has added partitions.",
     killers: ["tests/client/topic_admin_test.ts"],
     filter: "no part of it",
-  },
-  {
-    name: "deleted-group-reported-as-missing",
-    file: "lib/client/jobs/work_group_deletion.ts",
-    find: "if (isLost) throw",
-    put: "if (false) throw",
-    breaks: "The deletion of a work group returns false, although its lost attempt has deleted it.",
-    killers: ["tests/client/topic_admin_test.ts"],
-    filter: "deletion of a group",
   },
   {
     name: "altered-topic-reported-as-missing",

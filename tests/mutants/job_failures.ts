@@ -20,7 +20,7 @@ export const jobFailureMutants: readonly Mutant[] = [
     file: `${FOLDER}/failures/dead_letters.ts`,
     find: 'return job?.state === "dead" && job.diedAtMs === diedAtMs;',
     put: "return true;",
-    breaks: "A job that is retried while its letter is sent never runs.",
+    breaks: "A job that is retried and dies again while its letter is sent gets no second letter.",
     killers: FAILURES,
   },
   {

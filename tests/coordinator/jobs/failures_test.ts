@@ -233,6 +233,22 @@ Deno.test("failures: a job that is retried while its letter is sent runs again",
   assertEquals([world.deadLetterOffsets, (await ask(world, "b", TAKE)).length], [[0], 1]);
 });
 
+Deno.test("failures: a job that dies again while its letter is sent gets a second letter", async () => {
+  const world = filled(1, { deadLetters: "dead" });
+  world.deadLetterMs = 2_000;
+  const reject = async (worker: string) =>
+    await ask(world, worker, {
+      results: [resultOf((await ask(world, worker, TAKE))[0], "reject")],
+    });
+  await reject("a");
+  await world.run(500);
+  void world.leader.resolveDead("g", "revive");
+  await reject("b");
+  assertEquals(world.deadLetterOffsets, [0]);
+  await world.run(5_000);
+  assertEquals(world.deadLetterOffsets, [0, 0]);
+});
+
 Deno.test("failures: only the latest 100,000 dead-lettered jobs stay listed", async () => {
   const world = await withDeadJob(3_600_000);
   const changes = new JobChanges();

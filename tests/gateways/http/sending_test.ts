@@ -1,6 +1,7 @@
 /** These tests check the route that sends messages and jobs without a registration. */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { TrilogError } from "../../../lib/base/errors.ts";
 import { type Fields, RestWorld, SEND, WORK } from "./rest_world.ts";
 
 const addressesOf = ({ results }: Fields) => results.map(({ address }: Fields) => address);
@@ -102,4 +103,18 @@ Deno.test("a batch may exceed one record batch, and a delay may not exceed the r
     await world.ok("PATCH /topics/mail", { retention_seconds: 3_600 });
     const { message } = await world.ask(SEND, { text: "a", delay_seconds: 7_200 });
     assertStringIncludes(message, "may be deleted before it is due");
+  }));
+
+Deno.test("a batch fails if only some of its messages are stored, and reports each one", () =>
+  RestWorld.run({ partitions: 2 }, async (world) => {
+    world.api.client.interceptLeaderRequests((send) => (route, method, ...rest) =>
+      method.name === "broker.produce" && route.raftGroupId.endsWith("/1")
+        ? Promise.reject(new TrilogError("storage_full", "Cannot store it: the disk is full"))
+        : send(route, method, ...rest)
+    );
+    const messages = [..."abcdef"].map((key) => ({ text: "a", key }));
+    const { code, results } = await world.ask(SEND, { messages });
+    assertEquals(code, "storage_full");
+    const statuses = results.map(({ status }: Fields) => status);
+    assertEquals([statuses.length, new Set(statuses)], [6, new Set(["success", "failure"])]);
   }));

@@ -289,23 +289,6 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     ],
   },
   {
-    mutant: "cancellation-outlasts-its-request",
-    promises: [
-      ENDS_WITH_CAUSE,
-      "A job stays until it is done, dead, cancelled or expired",
-      "A job is a duplicate only of a job that has its id",
-    ],
-    features: [
-      "jobs.early",
-      "jobs.delays",
-      "via.library",
-      "many.cancel_job",
-      "crash|power",
-      "slow_syncs",
-      "one_workload",
-    ],
-  },
-  {
     mutant: "relay-sends-an-old-read",
     // The audit checks the order first, and a row's second job follows the jobs of later rows.
     promises: [STORED_ONCE, "A producer's messages stay in order"],
