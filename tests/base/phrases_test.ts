@@ -19,6 +19,7 @@ import { queueError } from "../../lib/client/queues/queue_errors.ts";
 import { groupNoun, partitionNoun, THIS_GROUP, topicNoun } from "../../lib/protocol/nouns.ts";
 import { howToRaiseLimit } from "../../lib/protocol/topics/message_limit.ts";
 import { sourceFiles, textsInSource } from "../support/texts_in_source.ts";
+import { RestWorld, SEND } from "../gateways/http/rest_world.ts";
 
 function sent(error: TrilogError): TrilogError {
   const { subcode, phrases } = errorAnnex(error);
@@ -122,6 +123,23 @@ Deno.test("the services name a group or a topic with a phrase", () => {
   const folders = ["broker", "coordinator", "manager", "partition"].map((name) => `lib/${name}`);
   assertEquals(fixedNouns(folders, exempt), []);
 });
+
+Deno.test("a service that quotes an error keeps its phrases", () => {
+  // A template without the tag `sentence` keeps only the words.
+  const quoted =
+    /(?<!sentence)`[^`\n]*\$\{[^}]*\b(error|cause|failure|outcome|thrown)\)?\.message\}/;
+  const files = sourceFiles(["lib/broker", "lib/coordinator", "lib/gateways/http", "lib/manager"])
+    .filter(({ text }) => quoted.test(text));
+  assertEquals(files.map(({ path }) => path), []);
+});
+
+Deno.test("the failure of an HTTP batch has the phrases of its message's refusal", () =>
+  RestWorld.run({ brokers: 1 }, async (world) => {
+    const messages = [{ text: "x".repeat(1_100_000) }];
+    const body = await world.ask(SEND, { messages });
+    assertEquals(body.code, "message_too_large");
+    assert(body.phrases.length > 0, body.message);
+  }));
 
 Deno.test("a broker names the partition of a failed action with a phrase", () => {
   // Only servers and operators read the errors of these.

@@ -4,10 +4,11 @@
  * settings, so that it repeats none of their rules.
  */
 
-import { TrilogError, withMessage } from "../../../base/errors.ts";
+import { sentenceOf, TrilogError, withMessage } from "../../../base/errors.ts";
 import type { WorkSettings } from "../../../protocol/jobs/work.ts";
 import { featureConflict } from "./feature_settings.ts";
 import { argumentWord } from "../../../base/text/shell_words.ts";
+import { sentence } from "../../../base/text/sentence.ts";
 
 type Removal = (settings: WorkSettings) => Partial<WorkSettings>;
 
@@ -43,8 +44,7 @@ export function applyOrAdvise(
   const command = `trilog group set ${argumentWord(group)} ${flags.join(" ")}`;
   throw withMessage(
     outcome,
-    `${outcome.message}. To remove the conflicting settings, run ` +
-      `${command}`,
+    sentence`${sentenceOf(outcome)}. To remove the conflicting settings, run ${command}`,
   );
 }
 

@@ -3,13 +3,14 @@
  * never sent. See "Lost responses" in `../DESIGN.md`.
  */
 
-import { toTrilogError, TrilogError } from "../../../base/errors.ts";
+import { sentenceOf, toTrilogError, TrilogError } from "../../../base/errors.ts";
 import type { Delivery, WorkRequest } from "../../../protocol/jobs/work.ts";
 import type { GroupMachine } from "../../machine.ts";
 import { rangesOf } from "../dispatch/read_ahead.ts";
 import { type AssignedJob, jobOf, type Worker, type Workers } from "../dispatch/workers.ts";
 import { TIMEOUT_GRACE_MS } from "../failures/job_timeouts.ts";
 import type { MessageSource } from "../message_source.ts";
+import { sentence } from "../../../base/text/sentence.ts";
 
 export interface LostResponseOptions {
   readonly machine: GroupMachine;
@@ -70,7 +71,9 @@ export async function readDeliveredJobs(
       unread = unread.filter((offset) => offset >= readTo);
     }
   })).catch((cause) => {
-    const message = `Cannot deliver jobs again: ${toTrilogError(cause).message}. Try again`;
+    const message = sentence`Cannot deliver jobs again: ${
+      sentenceOf(toTrilogError(cause))
+    }. Try again`;
     throw new TrilogError("unavailable", message, { cause });
   });
   return deliveries.flatMap((one) => jobs.get(one) ?? []);

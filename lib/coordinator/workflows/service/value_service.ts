@@ -1,6 +1,6 @@
 /** These handlers receive and return the pieces of large values. */
 
-import { toTrilogError, TrilogError } from "../../../base/errors.ts";
+import { sentenceOf, toTrilogError, TrilogError } from "../../../base/errors.ts";
 import {
   type Delivery,
   problemOfStepName,
@@ -18,6 +18,7 @@ import {
 import type { SharePartition } from "../../jobs/table/work_group.ts";
 import { hasSteps, ownerOfAddress } from "../step_context.ts";
 import { readPiece } from "../values/value_reads.ts";
+import { sentence } from "../../../base/text/sentence.ts";
 
 type ReadRequest = RequestOf<typeof readValuesMethod>;
 
@@ -95,6 +96,6 @@ function referencesOf(group: GroupCall, { job, address, values }: ReadRequest): 
 export function throwAsTransient(thrown: unknown): never {
   const error = toTrilogError(thrown);
   if (error.code === "invalid_argument" || error.code === "disk_full") throw error;
-  const message = `Cannot reach the large values of the job: ${error.message}`;
+  const message = sentence`Cannot reach the large values of the job: ${sentenceOf(error)}`;
   throw new TrilogError("unavailable", message, { cause: error });
 }

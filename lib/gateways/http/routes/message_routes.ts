@@ -3,7 +3,7 @@
  * register as a producer first.
  */
 
-import { toTrilogError, TrilogError } from "../../../base/errors.ts";
+import { sentenceOf, toTrilogError, TrilogError } from "../../../base/errors.ts";
 import { principalName } from "../../../protocol/access/access.ts";
 import { type EncodedJob, encodeJob } from "../../../client/jobs/enqueue.ts";
 import { checkJobSize, enqueueBatch, isLargeJob } from "../../../client/jobs/enqueue_batch.ts";
@@ -20,6 +20,7 @@ import { comparableJson, optionalMs, type ValueOf } from "../schema/schema.ts";
 import { SharedAppends } from "./shared_appends.ts";
 import { stream } from "./streaming.ts";
 import { ReceivedRequest } from "../../../base/requests/received_request.ts";
+import { sentence } from "../../../base/text/sentence.ts";
 
 type NewMessage = ValueOf<typeof newMessage>;
 
@@ -145,6 +146,7 @@ function namingIndex<T>(index: number, run: () => T): T {
     return run();
   } catch (thrown) {
     const error = toTrilogError(thrown);
-    throw new TrilogError(error.code, `${error.message} (in messages[${index}])`, { cause: error });
+    const message = sentence`${sentenceOf(error)} (in messages[${index}])`;
+    throw new TrilogError(error.code, message, { cause: error });
   }
 }
