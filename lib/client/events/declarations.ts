@@ -4,7 +4,7 @@
  */
 
 import { TrilogError } from "../../base/errors.ts";
-import { isQueueDeclared } from "../queues/child_queues.ts";
+import { isQueueDeclared } from "../queues/declared_queues.ts";
 import type { QueueSetup } from "../queues/queue_setup.ts";
 
 /** The subscriptions of one event, by the names of their groups. */

@@ -26,7 +26,7 @@ import { queueError } from "../queues/queue_errors.ts";
 import { encodeInputWithin } from "../queues/queue_input.ts";
 import { missingTopicError, requireNoQueue } from "../queues/queue_setup.ts";
 import type { AddOptions, JobToAdd } from "../queues/queue_types.ts";
-import { asWorkflow } from "../queues/workflow_defaults.ts";
+import { requireQueueOptions } from "../queues/queue_defaults.ts";
 import type { Stored } from "../workflows/step_types.ts";
 import { VALUE_OPTION_NAMES, valueOptionsOf } from "../values/json_values.ts";
 import { type DeclaredSubscriptions, declareEvent } from "./declarations.ts";
@@ -74,7 +74,8 @@ export class EventTopic<Input = unknown, Data = Stored<Input>> {
 
   /**
    * Declares a subscription, which is the work group `EVENT.NAME`. Its name must not contain a dot.
-   * It is created by `create`, by this client's next `publish`, or by its first worker.
+   * It is created by `create`, by this client's next `publish`, or by its first worker. It has the
+   * rules and defaults of `client.queue`.
    */
   subscription<Output = unknown, Result = Stored<Output>>(
     name: string,
@@ -85,7 +86,7 @@ export class EventTopic<Input = unknown, Data = Stored<Input>> {
         "subscription's name. Choose a name without a dot";
       throw new TrilogError("invalid_argument", `Cannot use subscription ${name}: ${reason}`);
     }
-    requireKnownOptions(options, SUBSCRIPTION_OPTIONS);
+    requireQueueOptions(options, SUBSCRIPTION_OPTIONS);
     const { from = "latest", ...own } = options;
     return new Subscription(
       this.client,
@@ -96,15 +97,12 @@ export class EventTopic<Input = unknown, Data = Stored<Input>> {
     );
   }
 
-  /**
-   * Declares a subscription with the rules and defaults of `client.workflow`. The ids of events keep
-   * their usual lifetime, because the topic also serves other subscriptions.
-   */
+  /** Another name for {@link subscription}. */
   workflow<Output = unknown, Result = Stored<Output>>(
     name: string,
     options: SubscriptionOptions<Output, Result> = {},
   ): Subscription<Input, Output, Data, Result> {
-    return this.subscription(name, asWorkflow(options));
+    return this.subscription(name, options);
   }
 
   /**

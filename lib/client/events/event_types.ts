@@ -14,8 +14,8 @@ export interface EventOptions<Input = unknown, Data = Stored<Input>> extends Val
 }
 
 /**
- * The options of a subscription. Its settings apply when it is created, and whenever one of its
- * workers starts.
+ * The options of a subscription. Its settings apply when it is created. A starting worker applies
+ * those that the code has changed.
  */
 export interface SubscriptionOptions<Output = unknown, Result = Stored<Output>>
   extends QueueSettings {
@@ -28,6 +28,6 @@ export interface SubscriptionOptions<Output = unknown, Result = Stored<Output>>
   readonly output?: StandardSchema<Output, Result> | undefined;
   /** For this long, a job whose data the validator refuses is left to workers of another release. */
   readonly invalidInputGraceMs?: number | undefined;
-  /** The version of the code of `event.workflow`, as in `client.workflow`. */
+  /** The version of the handler's code, as in `client.queue`. Defaults to 1. */
   readonly version?: number | undefined;
 }

@@ -27,7 +27,7 @@ export interface EnqueueOptions {
    */
   readonly priority?: "high" | "normal" | "low" | undefined;
   /**
-   * How long the id is remembered after the job is due, or in a workflow after it has finished.
+   * How long the id is remembered after the job is due, or in a queue after it has finished.
    * Defaults to one hour.
    */
   readonly uniqueForMs?: number | undefined;

@@ -56,7 +56,11 @@ import type { Stored } from "../workflows/step_types.ts";
 import { VALUE_OPTION_NAMES, valueOptionsOf } from "../values/json_values.ts";
 import { warnUnlessJson } from "./sent_topics.ts";
 import { startWorker } from "./queue_worker.ts";
-import { withWorkflowDefaults } from "./workflow_defaults.ts";
+import {
+  type ProgramDefaults,
+  requireQueueOptions,
+  withProgramDefaults,
+} from "./queue_defaults.ts";
 import { reportedWarning } from "../jobs/reported_children.ts";
 import { RERUN_OPTIONS } from "../rerun/rerun_message.ts";
 import { readUnfinished, type UnfinishedJob } from "../workflows/unfinished_jobs.ts";
@@ -84,7 +88,7 @@ export class BaseQueue<
   /** @internal */
   readonly setup: QueueSetup;
   /** @internal */
-  protected readonly options: QueueOptions<Input, Output, Data, Result>;
+  protected readonly options: QueueOptions<Input, Output, Data, Result> & ProgramDefaults;
 
   /** @internal */
   constructor(
@@ -95,20 +99,26 @@ export class BaseQueue<
     source: EventSource | null,
   ) {
     this.name = nameOption("name", name);
-    requireKnownOptions(given, [...PROGRAM_OPTIONS, ...VALUE_OPTION_NAMES, ...QUEUE_SETTINGS]);
-    const options = this.options = withWorkflowDefaults(given);
-    const { input, output, invalidInputGraceMs = 0, partitions = 1, ...others } = options;
+    requireQueueOptions(given, [...PROGRAM_OPTIONS, ...VALUE_OPTION_NAMES, ...QUEUE_SETTINGS]);
+    const options = this.options = withProgramDefaults(given);
+    const { input, output, invalidInputGraceMs, partitions = 1, ...others } = options;
     const { exactIntegers, strictValues, version: _version, ...settings } = others;
     valueOptionsOf({ exactIntegers, strictValues });
     validDelayMs("option invalidInputGraceMs", invalidInputGraceMs);
     requireSchema("input", input);
     requireSchema("output", output);
     integerOption("partitions", partitions, 1);
-    this.setup = new QueueSetup(client, name, settings, partitions, source);
+    this.setup = new QueueSetup(
+      client,
+      name,
+      { resetOmitted: true, ...settings, steps: true, workflow: true },
+      partitions,
+      source,
+    );
   }
 
   /** @internal */
-  get declared(): QueueOptions<Input, Output, Data, Result> {
+  get declared(): QueueOptions<Input, Output, Data, Result> & ProgramDefaults {
     return this.options;
   }
 
@@ -156,7 +166,7 @@ export class BaseQueue<
 
   /**
    * Starts a worker that calls `handler` for each job, and applies the queue's settings. A job with
-   * invalid input becomes dead at once, or after `invalidInputGraceMs`. Stop the worker before you
+   * invalid input becomes dead after `invalidInputGraceMs`. Stop the worker before you
    * close the client.
    */
   process(
@@ -277,9 +287,9 @@ export class BaseQueue<
     return this.withGroup((group) => group.cancel(jobs, this.setup.withOwnWarnings(options)), jobs);
   }
 
-  /** Changes settings. A worker that starts later applies the settings of its own queue object again. */
+  /** Overrides settings. An override lasts until a worker starts whose code has changed that setting. */
   async configure(settings: QueueSettings): Promise<void> {
-    requireKnownOptions(settings, QUEUE_SETTINGS);
+    requireQueueOptions(settings, QUEUE_SETTINGS);
     // The call creates the group if it has been deleted meanwhile.
     const { topic, source } = this.setup;
     const options = { ...settings, topics: [topic], from: source?.from };

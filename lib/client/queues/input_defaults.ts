@@ -1,17 +1,12 @@
 /**
  * This module keeps the values that a validator adds to a job's input, such as a generated default,
- * equal in all runs of a workflow. `../workflows/DESIGN.md` gives the reasons.
+ * equal in all runs of a job. `../workflows/DESIGN.md` gives the reasons.
  */
 
-import { isDeepStrictEqual } from "node:util";
-import { toTrilogError } from "../../base/errors.ts";
-import { visible } from "../../base/text/visible.ts";
 import { exceededLimitOf, MAX_RESULT_BYTES } from "../../protocol/jobs/job_results.ts";
 import type { JobSteps } from "../workflows/job_steps.ts";
 
 export const DEFAULTS_CURSOR = "trilog-defaults";
-/** Each of a plain queue's checks costs a call of the validator, and a list has a path for each item. */
-const MAX_CHECKED_PATHS = 100;
 
 type Path = readonly string[];
 type Scalar = string | number | boolean;
@@ -50,37 +45,6 @@ export async function withStableDefaults<Data>(
     );
   }
   return data;
-}
-
-/** Makes a plain queue validate a suspended job's input again, and warn if it gets other values. */
-export function watchDefaults(
-  steps: JobSteps,
-  input: unknown,
-  data: unknown,
-  validate: () => Promise<unknown>,
-  checkedPaths: Set<string>,
-): void {
-  if (checkedPaths.size >= MAX_CHECKED_PATHS) return;
-  const added = addedValues(input, data);
-  if (added.every(([path]) => checkedPaths.has(path.join(".")))) return;
-  const warn = (predicate: string) => steps.hooks.advice.once("defaults", predicate);
-  const compare = (again: unknown) => {
-    const values = addedValues(input, again);
-    const [path] = added.find((one, at) => !isDeepStrictEqual(one, values[at])) ?? [];
-    if (path === undefined) return;
-    warn(
-      `gets another value for ${visible(["data", ...path].join("."))} on every replay, because ` +
-        "its validator generates that default. Generate it in a step, or use client.workflow, " +
-        "which stores defaults",
-    );
-  };
-  steps.hooks.onSuspended = () => {
-    for (const [path] of added) checkedPaths.add(path.join("."));
-    validate().then(
-      compare,
-      (thrown) => warn(`may fail after its wait: ${toTrilogError(thrown).message}`),
-    );
-  };
 }
 
 /** Returns the scalars and dates of `output` in whose place `input` has no value. */

@@ -2,7 +2,7 @@
 
 import { sentenceOf, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { sentence } from "../../base/text/sentence.ts";
-import { recordDeclaration } from "./child_queues.ts";
+import { recordDeclaration } from "./declared_queues.ts";
 import type { QueueAccess } from "./queue_access.ts";
 import { ChildJob } from "../workflows/child_job.ts";
 import type { Deadline } from "../connection/deadline.ts";
@@ -48,7 +48,7 @@ export class Queue<
   ) {
     super(client, name, options, null);
     requireNoEventNamed(client, name);
-    recordDeclaration(client, name, this.options.steps === true);
+    recordDeclaration(client, name);
     const schedules = new TopicSchedules(limitedOf(client), name);
     this.schedules = {
       set: async (schedule, given) => {
@@ -186,11 +186,7 @@ export class Queue<
     return added as AddedJob<Result>[];
   }
 
-  /**
-   * Describes a job of this queue for `job.children`. This queue must also be a workflow or have
-   * steps. If it has none, a worker warns when it starts, but only if its handler's own code refers
-   * to the queue by a variable with the queue's name.
-   */
+  /** Describes a job of this queue for `job.children`. */
   child(data: Input, options: SendOptions = {}): ChildJob<Result> {
     const { name: queue, setup, options: { output } } = this;
     const encode = () => this.encode(data, `create a child in queue ${queue} with this input`);

@@ -95,8 +95,8 @@ export class QueueJob<Data = unknown> {
   }
 
   /**
-   * The version of the workflow with which the job began or last restarted, or 0 if it began without
-   * one. A handler keeps the old path for the jobs of earlier versions.
+   * The version with which the job began or last restarted, or 0 if a worker without a version has
+   * begun it. A handler keeps the old path for the jobs of earlier versions.
    */
   get version(): number {
     return (this.job.steps as JobSteps | null)?.version ?? 0;
@@ -144,12 +144,11 @@ export class QueueJob<Data = unknown> {
   /**
    * Runs `run` and stores its value, which is any JSON value of up to 4 MiB. Later attempts get that
    * value without running the function. The value has passed through JSON on the first run too. This
-   * and the following methods need a workflow or `steps: true`, and a name that is unique in the job.
+   * and the following methods need a name that is unique in the job.
    * The first value to be stored counts, and a worker that has lost its job can store nothing more.
    *
-   * In a workflow, a function that throws ends this run of the handler as a wait does, and is retried.
-   * The promise rejects only after a `PermanentError` or the last retry, with a `StepError`. In a
-   * plain queue, it rejects with every error of the function.
+   * A function that throws ends this run of the handler as a wait does, and is retried.
+   * The promise rejects only after a `PermanentError` or the last retry, with a `StepError`.
    */
   step<Value, Argument extends StepArgument = StepArgument>(
     name: string,
@@ -163,7 +162,7 @@ export class QueueJob<Data = unknown> {
 
   /**
    * Lets the job go on without calling a stored step or wait, and returns whether the job has one of
-   * that name. If the handler calls it after all, it is replayed. It needs a workflow with a `version`.
+   * that name. If the handler calls it after all, it is replayed.
    */
   waive(name: string): boolean {
     return this.steps.waive(name);
@@ -173,15 +172,15 @@ export class QueueJob<Data = unknown> {
    * Ends this run as a wait does, sends its messages, and begins the same job again with `state` as
    * its data and no steps. The state is validated as an input, and has up to 256 KiB. The job keeps its
    * id, key, parent, signals and messages for its end, takes the version of its next worker, and gets
-   * new idempotency keys. It needs a workflow with a `version`.
+   * new idempotency keys.
    */
   restart(state: Data): Promise<never> {
     return this.call("restart", (steps) => steps.restart(state));
   }
 
   /**
-   * Stores a cursor, which is a JSON value that the job can overwrite, together with its messages. A
-   * job with a version may use cursors only inside a step.
+   * Stores a cursor, which is a JSON value that the job can overwrite, together with its messages. Use
+   * cursors only inside a step.
    */
   save(name: string, value: unknown, options: SaveOptions<Destination> = {}): Promise<void> {
     return this.call(name, (steps) => steps.save(name, value, options));
@@ -263,10 +262,8 @@ export class QueueJob<Data = unknown> {
    * @internal
    */
   private failWithoutSteps(): TrilogError {
-    const { topic, groupName } = this.job;
-    const reason = groupName === topic
-      ? `queue ${topic} does not have steps. Pass steps: true to client.queue, or use client.workflow`
-      : `subscription ${groupName} does not have steps. Pass steps: true to event.subscription, or use event.workflow`;
+    const reason = `steps have been switched off for ${this.job.groupName} since this worker ` +
+      "started. Restart the worker, which switches them on";
     const message = `Cannot use steps, waits or messages: ${reason}`;
     const error = new TrilogError("invalid_argument", message);
     this.job.retry({ error }).catch(ignoreBecause("the worker handles a failed report"));

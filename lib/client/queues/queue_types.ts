@@ -15,8 +15,8 @@ import type { ValueOptions } from "../values/value_options.ts";
 export type QueueSettings = Omit<JobGroupOptions, "topics" | "from">;
 
 /**
- * The options of a queue. Its settings apply when the queue is created, and whenever a worker starts.
- * A program that only adds jobs never changes the settings of an existing queue.
+ * The options of a queue. Its settings apply when the queue is created. A starting worker applies
+ * those that the code has changed. A program that only adds jobs never changes an existing queue.
  */
 export interface QueueOptions<
   Input = unknown,
@@ -32,14 +32,14 @@ export interface QueueOptions<
   /**
    * For this long after a job was due, a worker whose validator refuses the input releases the job,
    * so that a worker of another release can run it. That costs no attempt. Afterwards the job becomes
-   * dead. Choose more than a rolling deployment takes. Defaults to 0, and to an hour for a
-   * workflow. A worker warns about such releases at most once a minute.
+   * dead. Choose more than a rolling deployment takes. Defaults to an hour. A worker warns
+   * about such releases at most once a minute.
    */
   readonly invalidInputGraceMs?: number | undefined;
   /** Checks the handler's value, as it is after a conversion to JSON, in the worker and in `result`. */
   readonly output?: StandardSchema<Output, Result> | undefined;
   /**
-   * The version of a workflow's code, from 1. Raise it whenever a release adds, removes, renames or
+   * The version of the handler's code. Defaults to 1. Raise it whenever a release adds, removes, renames or
    * reorders steps or waits, and keep the old path for jobs with a lower `job.version`. A worker
    * receives no job in which a higher version has done anything new.
    */
@@ -95,8 +95,8 @@ export interface QueueProcessOptions<Data = unknown> {
   readonly onDead?: ((error: Error, job: QueueJob<Data | undefined>) => unknown) | undefined;
   /**
    * Whether the worker calls `stop` at SIGTERM and SIGINT. Afterwards, or at a second signal, the
-   * signal ends the process, unless the application listens for it too. Defaults to true for a
-   * workflow, and to false otherwise.
+   * signal ends the process, unless the application listens for it too. Defaults to true.
+   * During that stop, a failure costs no attempt unless it is a `PermanentError`.
    */
   readonly stopOnSignal?: boolean | undefined;
 }

@@ -2,8 +2,7 @@
 
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { TrilogError } from "../../base/errors.ts";
-import { childQueueWarnings } from "./child_queues.ts";
-import { watchDefaults, withStableDefaults } from "./input_defaults.ts";
+import { withStableDefaults } from "./input_defaults.ts";
 import { InvalidInputGrace } from "./invalid_input.ts";
 import type { QueueAccess } from "./queue_access.ts";
 import type { Job } from "../workers/job.ts";
@@ -16,9 +15,10 @@ import {
 import { labelOf } from "../workers/job_label.ts";
 import { jsonOf, parsedJson, validated } from "../jobs/job_json.ts";
 import { JobProcessor, requireCallbacks } from "../workers/job_processor.ts";
-import type { JobSteps } from "../workflows/job_steps.ts";
+import type { JobSteps, RunHooks } from "../workflows/job_steps.ts";
 import { QueueAdvice } from "../workflows/step_advice.ts";
 import { requireKnownOptions } from "../options.ts";
+import type { ProgramDefaults } from "./queue_defaults.ts";
 import { QueueJob } from "./queue_job.ts";
 import type { QueueSetup } from "./queue_setup.ts";
 import type { QueueHandler, QueueOptions, QueueProcessOptions } from "./queue_types.ts";
@@ -46,7 +46,7 @@ const adviceByDeclaration = new WeakMap<object, QueueAdvice>();
 export interface QueueDefinition<Input, Output, Data, Result> {
   readonly client: QueueAccess;
   readonly name: string;
-  readonly options: QueueOptions<Input, Output, Data, Result>;
+  readonly options: QueueOptions<Input, Output, Data, Result> & ProgramDefaults;
   readonly setup: QueueSetup;
 }
 
@@ -66,7 +66,7 @@ export function startWorker<Input, Output, Data, Result>(
     (job.view ?? new QueueJob(job, undefined)) as QueueJob<Data | undefined>;
   const given = {
     ...own,
-    stopOnSignal: own.stopOnSignal ?? queue.workflow,
+    stopOnSignal: own.stopOnSignal ?? true,
     ...valueOptionsOf(queue),
     ...Object.fromEntries(WORK_SETTINGS.map((setting) => [setting, queue[setting]])),
     from: setup.source?.from,
@@ -76,18 +76,13 @@ export function startWorker<Input, Output, Data, Result>(
   };
   const defined = Object.entries(given).filter(([, value]) => value !== undefined);
   const warn = client.warn ?? printWarning;
-  const prepare = async (signal: AbortSignal) => {
-    await setup.prepareWorker(signal, warn);
-    // By now the program has also declared the queues that follow its call of `process`.
-    if (queue.steps) { for (const line of childQueueWarnings(client, name, handler)) warn(line); }
-  };
-  const grace = new InvalidInputGrace(queue.invalidInputGraceMs ?? 0, client.clock, warn);
+  const grace = new InvalidInputGrace(queue.invalidInputGraceMs, client.clock, warn);
   return new JobProcessor(
     client,
     [setup.topic],
     { ...Object.fromEntries(defined), ...{ [WORKFLOW_VERSION]: queue.version }, group: name },
     runnerOf(queue, handler, grace, client),
-    prepare,
+    (signal) => setup.prepareWorker(signal, warn),
     (thrown) => setup.ownError(thrown, "run the jobs of"),
     handler,
   );
@@ -105,37 +100,35 @@ export function runnerOf<Input, Output, Data, Result>(
 ): (job: Job) => Promise<unknown> {
   const advice = adviceByDeclaration.get(queue) ?? new QueueAdvice();
   adviceByDeclaration.set(queue, advice);
-  const checkedPaths = new Set<string>();
+  const prepareTopics: RunHooks["prepareTopics"] = client === undefined
+    ? null
+    : (list, isRetry) => prepareSentTopics(client, list, isRetry);
   return async (job: Job) => {
     const steps = job.steps as JobSteps | null;
-    steps?.declare(queue.workflow === true, advice, queue.input);
-    // A validator may change its argument, so each use gets a copy of its own.
-    const input = () => job.value?.length ? job.json() : undefined;
-    const validate = (given = input()) =>
-      validated(queue.input!, given, "use the input of the job");
-    let data = input() as Data;
+    steps?.declare(advice, queue.input);
+    let data = inputOf(job) as Data;
     try {
-      if (queue.input) data = await validate(data);
+      if (queue.input) data = await validated(queue.input, data, "use the input of the job");
     } catch (thrown) {
       const delayMs = isVerdict(thrown) ? grace?.releaseDelayMs(job, thrown) ?? null : null;
       return delayMs === null
         ? asPermanent(thrown)
         : void job.release({ delayMs }).catch(ignoreBecause("the worker handles a failed report"));
     }
-    if (steps !== null && queue.input) {
-      if (queue.workflow) data = await withStableDefaults(steps, input(), data);
-      else watchDefaults(steps, input(), data, validate, checkedPaths);
-    }
+    // A validator may have changed its argument, so the comparison needs another copy.
+    if (steps !== null && queue.input) data = await withStableDefaults(steps, inputOf(job), data);
     const view = job.view = new QueueJob(job, data);
-    if (steps !== null && client !== undefined) {
-      steps.hooks.prepareTopics = (list) => prepareSentTopics(client, list, job.attempt > 1);
-    }
+    if (steps !== null && prepareTopics !== null) steps.hooks.prepareTopics = prepareTopics;
     const output = await (steps === null ? handler(view) : steps.run(() => handler(view)));
     if (queue.output !== undefined && job.needsResult && !job.isAborted) {
       await checkOutput(queue.output, output, queue).catch(asPermanent);
     }
     return output;
   };
+}
+
+function inputOf(job: Job): unknown {
+  return job.value?.length ? job.json() : undefined;
 }
 
 async function checkOutput(

@@ -4,7 +4,7 @@ import type { SentMessage } from "../../protocol/jobs/job_messages.ts";
 import { prepareEvents } from "../events/declarations.ts";
 import type { MessageList } from "../workflows/message_list.ts";
 import { warnOnce } from "../warnings.ts";
-import { isQueueDeclared } from "./child_queues.ts";
+import { isQueueDeclared } from "./declared_queues.ts";
 
 /** Creates those that the job has passed as objects, and the declared events that it has named. */
 export async function prepareSentTopics(

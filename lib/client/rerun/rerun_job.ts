@@ -57,13 +57,13 @@ export async function rerunJob(
 ): Promise<Rerun> {
   const tag = tagOf(options, () => client.newRequestId());
   const target = targetOf(reference);
-  const { topics, isWorkflow } = await describeForRerun(client, group);
+  const { topics, hasSteps } = await describeForRerun(client, group);
   let job: SearchedJob | undefined;
   try {
     job = await findJob(client, group, target);
     await requireConditions(client, job, conditions);
     const isRepair = conditions.state === "dead" ||
-      (isWorkflow && (job.state === "dead" || job.state === "cancelled"));
+      (hasSteps && (job.state === "dead" || job.state === "cancelled"));
     job = await jobToRepeat(client, job, tag, target.address === null, isRepair);
     requireNoObstacle(job, topics);
   } catch (thrown) {

@@ -36,7 +36,7 @@ export type GroupTopics = ReadonlySet<string>;
 export async function describeForRerun(
   client: RerunAccess,
   group: string,
-): Promise<{ readonly topics: GroupTopics; readonly isWorkflow: boolean }> {
+): Promise<{ readonly topics: GroupTopics; readonly hasSteps: boolean }> {
   const { settings, lanes } = await callCoordinatorOf(
     client,
     group,
@@ -45,7 +45,7 @@ export async function describeForRerun(
     REQUEST_TIMEOUT_MS,
   );
   if (settings.debounce === null) {
-    return { topics: new Set(lanes.map(({ topic }) => topic)), isWorkflow: settings.workflow };
+    return { topics: new Set(lanes.map(({ topic }) => topic)), hasSteps: settings.steps };
   }
   const reason = "it is debounced, so a rerun with an old input could replace a newer job with " +
     "the same key. Add a new job instead";

@@ -12,7 +12,7 @@ export interface RerunOptions {
   readonly tag?: string | undefined;
   /**
    * Whether a dead original is cancelled even if it has a parent, children or signals, as it always is
-   * in a workflow. Its children are then cancelled, and the rerun gets its unconsumed signals. It
+   * in a queue or a subscription. Its children are then cancelled, and the rerun gets its unconsumed signals. It
    * defaults to false.
    */
   readonly cancelOriginals?: boolean | undefined;

@@ -21,7 +21,7 @@ export class LocalLifetime {
   private endMessages: EndMessage[] = [];
 
   constructor(private readonly queue: LocalQueue, private readonly original: Message) {
-    this.version = queue.declared.version ?? 0;
+    this.version = queue.declared.version;
   }
 
   get message(): Message {
@@ -29,10 +29,8 @@ export class LocalLifetime {
     return state === undefined ? this.original : { ...this.original, value: utf8(state) };
   }
 
-  /** It is null if the workflow has no version. */
-  get versioned(): VersionedJob | null {
-    const { queue: { name, declared }, version, states: { length: restarts } } = this;
-    if (declared.version === undefined) return null;
+  get versioned(): VersionedJob {
+    const { queue: { name }, version, states: { length: restarts } } = this;
     const idempotencyKey = restartKeyOf(idempotencyKeyOf(name, this.original), restarts);
     return { version, needsVersion: false, restarts, idempotencyKey, openWaits: [] };
   }
@@ -47,7 +45,7 @@ export class LocalLifetime {
 
   restart(state: string): void {
     this.states.push(state);
-    this.version = this.queue.declared.version!;
+    this.version = this.queue.declared.version;
   }
 
   /** Stores some messages, or returns the limit that they would exceed. */

@@ -2,6 +2,7 @@
 
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { clockWithRealTurns } from "../../base/time/system_clock.ts";
+import type { ProgramDefaults } from "../queues/queue_defaults.ts";
 import type { QueueHandler, QueueOptions } from "../queues/queue_types.ts";
 import { runnerOf } from "../queues/queue_worker.ts";
 import type { StepClock } from "../workflows/step_order.ts";
@@ -14,7 +15,7 @@ export interface LocalQueue {
   readonly name: string;
   /** The topic, if it does not have the same name. */
   readonly topic?: string;
-  readonly declared: QueueOptions;
+  readonly declared: QueueOptions & ProgramDefaults;
   readonly handler: QueueHandler<unknown, unknown>;
 }
 

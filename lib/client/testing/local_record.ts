@@ -39,7 +39,7 @@ export class LocalRecord {
   /** The size of the last restart's state, and of the messages for the end of the job. */
   lifetimeBytes = 0;
 
-  constructor(private readonly options: ValueOptions & { readonly version?: number | undefined }) {}
+  constructor(private readonly options: ValueOptions) {}
 
   get size(): number {
     return this.ended.size;
@@ -101,7 +101,7 @@ export class LocalRecord {
     }
     const ownBytes = kind === "step" ? Math.min(bytes, MAX_UNMOVED_VALUE_BYTES) : bytes;
     if (this.bytesWithout(name) + bytesOfName(name) + ownBytes <= MAX_RECORD_BYTES) return null;
-    const advice = roomAdvice(Boolean(this.options.version));
+    const advice = roomAdvice(true);
     return `${recordLimitText(MAX_RECORD_BYTES, false)}. ${advice}`;
   }
 

@@ -60,7 +60,7 @@ export async function replayRecord(queue: LocalQueue, record: RecordToReplay): P
     void steps.endOfReplay().then(() => decide(CONTINUES));
     return never();
   };
-  const host = { ...record, values, job, versioned, workerVersion: values.version!, store };
+  const host = { ...record, values, job, versioned, workerVersion: values.version, store };
   const steps: JobSteps = job.steps = new JobSteps(
     { ...host, warn() {}, prepareChild() {} },
     record.steps,

@@ -1,4 +1,4 @@
-/** This module tests a release of a workflow's code against the unfinished jobs of a cluster. */
+/** This module tests a release of a queue's code against the unfinished jobs of a cluster. */
 
 import { utf8 } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
@@ -20,7 +20,7 @@ const CONCURRENCY = 8;
 const LISTED_JOBS = 5;
 
 /**
- * Replays every unfinished job of a workflow with a handler, as a worker of the workflow's `version`
+ * Replays every unfinished job of a queue with a handler, as a worker of the queue's `version`
  * would. It writes nothing and runs no step, but the code outside steps does run. It needs the
  * permission to consume. It cannot notice that the meaning of a stored value has changed.
  *
@@ -28,19 +28,18 @@ const LISTED_JOBS = 5;
  * once about each stored step or wait that the handler waives and does not call.
  */
 export async function replayJobs<Input, Output, Data, Result>(
-  workflow: BaseQueue<Input, Output, Data, Result>,
+  queue: BaseQueue<Input, Output, Data, Result>,
   handler: QueueHandler<NoInfer<Data>, NoInfer<Output>>,
 ): Promise<ReplayReport> {
-  if (workflow?.declared?.version === undefined || typeof handler !== "function") {
-    const reason = "the handler is missing, or the workflow has no version. Pass version: 1 to " +
-      "client.workflow, and call replayJobs(workflow, handler)";
+  if (queue?.declared === undefined || typeof handler !== "function") {
+    const reason = "the queue or the handler is missing. Call replayJobs(queue, handler)";
     throw new TrilogError("invalid_argument", `Cannot replay jobs: ${reason}`);
   }
-  const { name, declared, surroundings: { clock, warn } } = workflow;
+  const { name, declared, surroundings: { clock, warn } } = queue;
   const replayer = new Replayer({ name, declared, handler } as LocalQueue, clock);
   const replays: Promise<ReplayedJob>[] = [];
   const dead = new Set<string>();
-  for await (const page of workflow.unfinished((line) => replayer.warnings.set(line, line))) {
+  for await (const page of queue.unfinished((line) => replayer.warnings.set(line, line))) {
     for (const { details } of page) if (details.state === "dead") dead.add(details.address);
     replays.push(...await replayer.startAll(page));
   }
@@ -81,7 +80,7 @@ class Replayer {
 
   private async replay(job: UnfinishedJob, onWaiting: () => void): Promise<ReplayedJob> {
     const { details, details: { address, id } } = job;
-    const own = this.queue.declared.version!;
+    const own = this.queue.declared.version;
     const known = { address, id, version: 0, nextCalls: [], uncalled: [] };
     try {
       const stored = await job.readRecord();
@@ -147,7 +146,7 @@ class Replayer {
   ): void {
     const add = (subject: string, predicate: string) =>
       this.warnings.has(subject) || this.warnings.set(subject, `Job ${address} ${predicate}`);
-    const refusal = "which a workflow with a version does not allow";
+    const refusal = "which is not allowed in new jobs";
     if (cursor !== undefined) {
       add(
         "cursor",
@@ -161,7 +160,7 @@ class Replayer {
       const isStep = kind === "step";
       add(
         "uncalled",
-        "began before the workflow had a version, and would continue without calling " +
+        "began without a version, and would continue without calling " +
           `${visible(name)}. ${renaming}${(isStep ? nesting : "")}`,
       );
     }

@@ -14,7 +14,7 @@ import {
 import { integerOption, requireKnownOptions } from "../options.ts";
 import { warnAboutUnknownFields } from "../warnings.ts";
 import { clippedStepError, problemOfStepName } from "../../protocol/jobs/job_steps.ts";
-import { hasResults, LocalJob, type Surroundings } from "./local_job.ts";
+import { LocalJob, type Surroundings } from "./local_job.ts";
 import type { JobRun, RunJobOptions } from "./run_types.ts";
 import type { LocalQueue } from "./local_queue.ts";
 
@@ -33,12 +33,12 @@ const OPTION_NAMES = [
 const DEFAULT_MAX_RESTARTS = 100;
 
 /**
- * Runs a job of a workflow, a queue or a subscription in this process, and resolves with what it has done. The
+ * Runs a job of a queue or a subscription in this process, and resolves with what it has done. The
  * client is not used. No time passes: retries and sleeps end at once, and so does a timeout if none of the
  * wait's signals is given. As on a server, the handler starts again after each wait.
  *
  * A failing handler does not make the call reject. Only a mistake in the test does, such as an
- * invalid input or a child without a handler. So does a job with a version that would be held,
+ * invalid input or a child without a handler. So does a job that would be held,
  * because its handler takes another path in a replay. Its finished record is replayed once to find that.
  */
 export async function runJob<Input, Output, Data, Result>(
@@ -46,7 +46,7 @@ export async function runJob<Input, Output, Data, Result>(
   handler: QueueHandler<NoInfer<Data>, NoInfer<Output>>,
   data: NoInfer<Input>,
   options: RunJobOptions = {},
-): Promise<JobRun<Result> & { readonly logs: readonly string[] }> {
+): Promise<Required<JobRun<Result>>> {
   if (queue?.declared === undefined || typeof handler !== "function") {
     throw invalid("its queue or its handler is missing. Call runJob(queue, handler, input)");
   }
@@ -77,13 +77,13 @@ export async function runJob<Input, Output, Data, Result>(
   const { message } = encodeJob(text ?? "", addOptions, systemClock.wallMs());
   const job = new LocalJob(surroundings, { name, topic, declared, handler } as LocalQueue, message);
   if (version !== undefined) {
-    if (integerOption("version", version, 0) > (declared.version ?? 0)) {
-      throw invalid("the option version is higher than the version of its workflow");
+    if (integerOption("version", version, 0) > declared.version) {
+      throw invalid("the option version is higher than the version of its queue");
     }
     job.lifetime.version = version;
   }
   job.record.preset("step", steps);
-  const hasVersion = (version ?? declared.version ?? 0) > 0;
+  const hasVersion = (version ?? declared.version) > 0;
   for (const [step, given] of Object.entries(failures)) {
     if (Object.hasOwn(steps, step)) {
       throw invalid(`step ${visible(step)} has a value and a failure`);
@@ -93,7 +93,7 @@ export async function runJob<Input, Output, Data, Result>(
   job.record.preset("cursor", cursors);
   job.givenSteps = new Set(Object.keys({ ...steps, ...failures }));
   const run = await job.run();
-  if (run.state !== "done" || declared.output === undefined || !hasResults(declared)) {
+  if (run.state !== "done" || declared.output === undefined || declared.keepResultsMs === 0) {
     return run as Required<JobRun<Result>>;
   }
   const result = await validated(declared.output, run.result, "use the result of the job");

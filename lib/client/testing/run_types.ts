@@ -14,8 +14,8 @@ export interface RunJobOptions {
   readonly steps?: Readonly<Record<string, unknown>> | undefined;
   /**
    * The failures of steps that count as stored, by name, each as an `Error` or with the fields of a
-   * `StepError`. These steps throw a `StepError`, and their functions do not run. With a version,
-   * `mayHaveSucceeded` is true by default, except for a `PermanentError`.
+   * `StepError`. These steps throw a `StepError`, and their functions do not run. Unless `version`
+   * is 0, `mayHaveSucceeded` is true by default, except for a `PermanentError`.
    */
   readonly failures?: Readonly<Record<string, Partial<StepFailure>>> | undefined;
   /** The values that `job.saved` returns until the handler saves others, by name. */
@@ -24,7 +24,7 @@ export interface RunJobOptions {
   readonly signals?:
     | readonly { readonly name: string; readonly value?: unknown; readonly id?: string }[]
     | undefined;
-  /** The version with which the job has begun, to test an old path. Defaults to the workflow's. */
+  /** The version with which the job has begun, to test an old path. Defaults to the queue's. */
   readonly version?: number | undefined;
   /** The number of restarts after which the job stays `suspended`. Defaults to 100. */
   readonly maxRestarts?: number | undefined;
@@ -52,24 +52,21 @@ export interface JobRun<Result = unknown> {
    * for a dead child that awaits a repair, and after `maxRestarts`.
    */
   readonly state: "done" | "dead" | "suspended";
-  /** The result of a job that is done. */
+  /** The result of a job that is done. With `keepResultsMs: 0`, only a child has one. */
   readonly result: Result | undefined;
   /** The errors of the failed attempts, oldest first. */
   readonly errors: readonly Error[];
   /** The values of the steps and cursors that were stored since the last restart, by name. */
   readonly steps: Readonly<Record<string, unknown>>;
-  /**
-   * The stored failures by the names of their steps. A workflow stores those that it has caught. The
-   * run of a plain queue has this field only if the option `failures` has given it some.
-   */
+  /** The failures that the handler has caught and gone on from, by the names of their steps. */
   readonly failures?: Readonly<Record<string, StepFailure>>;
   /** The waits that the job has begun, each with its duration or timeout if it has one. */
   readonly waits: readonly { readonly name: string; readonly durationMs: number | null }[];
   /** The messages that a server would have appended. */
   readonly messages: readonly SentJobMessage[];
-  /** In a workflow with a version, the messages that the job's end or cancellation has yet to send. */
+  /** The messages that the job's end or cancellation has yet to send. */
   readonly endMessages?: readonly SentJobMessage[];
-  /** In a workflow with a version, the state of each restart. */
+  /** The state of each restart. */
   readonly restarts?: readonly unknown[];
   /** The values that the handler has passed to `job.progress`. */
   readonly progress: readonly unknown[];

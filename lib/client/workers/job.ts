@@ -7,6 +7,7 @@ import type { RecordHeader } from "../../protocol/batch/batch_writer.ts";
 import { ID_HEADER } from "../../protocol/jobs/job_ids.ts";
 import { MAX_PROGRESS_BYTES, MAX_RESULT_BYTES } from "../../protocol/jobs/job_results.ts";
 import { idempotencyKeyOf } from "../../protocol/jobs/idempotency_key.ts";
+import { childHeaderIn } from "../../protocol/jobs/parent_link.ts";
 import type { AttemptLog } from "../logs/attempt_log.ts";
 import { formatJobAddress } from "../../protocol/jobs/job_address.ts";
 import { jsonOf } from "../jobs/job_json.ts";
@@ -141,8 +142,8 @@ export class Job {
   /** The number of this delivery attempt, starting at 1. */
   readonly attempt: number;
   /**
-   * The `JobSteps` of this attempt, or null if the group does not have steps. Naming that type here
-   * would make the package's type declarations refer to the protocol.
+   * The `JobSteps` of this attempt, or null unless a queue's worker runs it. Naming that type
+   * here would make the package's type declarations refer to the protocol.
    *
    * @internal
    */
@@ -377,12 +378,14 @@ export class Job {
   }
 
   /**
-   * Whether a value that the handler returned now would be stored.
+   * Whether a value that the handler returned now would be used. A parent gets its child's value even
+   * if the group keeps no results.
    *
    * @internal
    */
   get needsResult(): boolean {
-    return this.context.keepsResults && this.reported === null;
+    return this.reported === null &&
+      (this.context.keepsResults || childHeaderIn(this.headers, this.context.group) !== null);
   }
 
   /** Marks this attempt as failed, so that the job is retried after a delay. */

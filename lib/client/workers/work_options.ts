@@ -53,7 +53,7 @@ export interface WorkOptions extends ValueOptions {
 }
 
 /**
- * The option by which a workflow gives its version to its worker. It is a symbol because any other
+ * The option by which a queue gives its version to its worker. It is a symbol because any other
  * worker would receive the jobs of that version without checking their records.
  *
  * @internal

@@ -31,7 +31,7 @@ export class CursorCalls {
     // A replay repeats the saves that preceded a failed step.
     await state.afterRaces(stored === undefined ? () => state.afterReplay(store) : store);
     if (mayEndRun && state.host.job.isDraining) await state.releaseAt(name);
-    if (state.host.versioned && state.host.job.isDraining) this.yieldStep();
+    if (state.host.job.isDraining) this.yieldStep();
   }
 
   /** Ends the calling step and releases its job, or a long loop would outlast any grace period. */
@@ -51,9 +51,8 @@ export class CursorCalls {
       if (scopes.hasRunningSteps && scopes.caller.place !== "handler") return stored;
       this.outsideSteps.add(name);
       if (!state.version.isStrict) return stored;
-      const reason = "outside a step, a cursor could make a replay skip stored steps, so a " +
-        "workflow with a version does not allow it. Move its loop into one step, or pass the " +
-        "position to job.restart";
+      const reason = "outside a step, a cursor could make a replay skip stored steps. Move its " +
+        "loop into one step, or pass the position to job.restart";
       throw invalidCall(action, name, reason);
     });
   }

@@ -1,5 +1,5 @@
 /**
- * This module remembers, in a cursor, the final failures that a workflow's handler has not received
+ * This module remembers, in a cursor, the final failures that a handler has not received
  * yet, so that their steps do not run again. DESIGN.md in this folder gives the cursor's format.
  */
 

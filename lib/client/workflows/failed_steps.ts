@@ -1,5 +1,5 @@
 /**
- * This module keeps the failed steps of a workflow's run until the handler receives their errors, or
+ * This module keeps the failed steps of a run until the handler receives their errors, or
  * the worker reports a retry. DESIGN.md in this folder states the rules.
  */
 
@@ -25,6 +25,8 @@ export interface FailedStep {
   readonly isFinal: boolean;
   readonly mayHaveSucceeded: boolean;
 }
+
+type FailedCall = Pick<FailedStep, "name" | "race" | "thrown">;
 
 interface PendingStep extends FailedStep {
   readonly reject: (error: StepError) => void;
@@ -63,6 +65,8 @@ function failureOf({ thrown, mayHaveSucceeded }: FailedStep): StepFailure {
 export class FailedSteps {
   private readonly pending: PendingStep[] = [];
   private readonly unstored: ThrownFailure[] = [];
+  /** The calls whose promises were rejected before the handler had awaited them. */
+  private readonly unobserved: FailedCall[] = [];
   /** The writes of failures that are in flight or have failed, or null. */
   private storing: Promise<void> | null = null;
 
@@ -96,10 +100,15 @@ export class FailedSteps {
 
   /** The warnings of a job that is done, each as the rest of a sentence that begins with the job. */
   get warnings(): string[] {
-    return this.pending.filter(({ race }) => !race.isObserved).map(({ name, thrown }) =>
+    const calls = [...this.unobserved, ...this.pending];
+    return calls.filter(({ race }) => !race.isObserved).map(({ name, thrown }) =>
       `has completed although step ${visible(name)} failed, because its handler did not await ` +
       `that step: ${asError(thrown).message}`
     );
+  }
+
+  noteRejection(call: FailedCall): void {
+    if (!call.race.isObserved) this.unobserved.push(call);
   }
 
   /** Returns a promise that rejects if the failure is thrown, and otherwise never settles. */

@@ -13,7 +13,7 @@ import { RaceWatch } from "./race_watch.ts";
 import { RunEnding } from "./run_ending.ts";
 import { type Ending, RunSetup } from "./run_setup.ts";
 import { RunState } from "./run_state.ts";
-import { type QueueAdvice, StepAdvice } from "./step_advice.ts";
+import type { QueueAdvice } from "./step_advice.ts";
 import { StepCalls, type StepFunction } from "./step_calls.ts";
 import { StepError } from "./step_error.ts";
 import type { StepHost } from "./step_host.ts";
@@ -34,7 +34,7 @@ import type { StandardSchema } from "../queues/standard_schema.ts";
 import { problemOfStepName } from "../../protocol/jobs/job_steps.ts";
 
 /** What the rest of the library may attach to a run. */
-export type RunHooks = Pick<RunSetup, "trace" | "prepareTopics" | "onSuspended" | "advice">;
+export type RunHooks = Pick<RunSetup, "trace" | "prepareTopics" | "advice">;
 
 /** The state of a run, and the classes that work on it. */
 interface RunParts {
@@ -61,17 +61,16 @@ export class JobSteps {
   constructor(host: StepHost, delivered: string, largeValues?: ReadonlyMap<string, string>) {
     const { job, versioned, isInWait } = host;
     this.setup = new RunSetup(host);
-    if (delivered !== "[]" || isInWait || versioned?.openWaits.length) {
+    if (delivered !== "[]" || isInWait || versioned.openWaits.length) {
       const steps = stepsOf(host, delivered, largeValues);
       const replayed = steps.filter(({ kind }) => kind !== "cursor").length;
       job.ownLog.beginReplay(replayed, isInWait ?? false);
       this.built = this.build(steps);
     }
     job.onInterrupted = () => {
-      this.setup.advice.stop();
+      this.setup.builtAdvice?.stop();
       this.built?.state.scopes.discard();
     };
-    if (this.version === 0) return;
     job.reasonToHold = (error, isFatal) => this.parts.ending.reasonToHold(error, isFatal);
   }
 
@@ -97,11 +96,11 @@ export class JobSteps {
   }
 
   get version(): number {
-    return this.setup.host.versioned?.version ?? 0;
+    return this.setup.host.versioned.version;
   }
 
   get restarts(): number {
-    return this.setup.host.versioned?.restarts ?? 0;
+    return this.setup.host.versioned.restarts;
   }
 
   /** The names that the handler has used so far, for the report of a replay. */
@@ -120,14 +119,9 @@ export class JobSteps {
   }
 
   /** Is called before the handler runs, with what its program has declared. */
-  declare(
-    isWorkflow: boolean,
-    advice: QueueAdvice,
-    input?: StandardSchema<unknown, unknown>,
-  ): void {
+  declare(advice: QueueAdvice, input?: StandardSchema<unknown, unknown>): void {
     this.input = input;
-    this.setup.isWorkflow = isWorkflow;
-    this.setup.advice = new StepAdvice(this.setup.host, advice);
+    this.setup.queueAdvice = advice;
   }
 
   /** Whether the job would forget the effect of a step if the attempt ended now. */
@@ -156,7 +150,9 @@ export class JobSteps {
   /** Runs a handler, and settles once it has nothing left to start, so that no step runs twice. */
   run(handler: () => unknown): Promise<unknown> {
     const { setup } = this;
-    setup.advice.watchForStall(() => this.built?.state.order.isBusy ? null : this.callCount);
+    if (setup.queueAdvice.hasBlockedStep) {
+      setup.advice.watchForStall(() => this.built?.state.order.isBusy ? null : this.callCount);
+    }
     return new Promise<Ending>((resolve) => {
       setup.endRun = resolve;
       void setup.scope.run(() => this.callHandler(handler));
@@ -174,8 +170,8 @@ export class JobSteps {
   }
 
   private finish(ending: Ending): unknown {
-    const { advice, host: { job } } = this.setup;
-    advice.stopWatchingHandler();
+    const { builtAdvice, host: { job } } = this.setup;
+    builtAdvice?.stopWatchingHandler();
     if (this.built !== null || "error" in ending || job.endReason !== null) {
       return this.parts.ending.finish(ending);
     }
@@ -189,7 +185,7 @@ export class JobSteps {
   }
 
   /**
-   * Returns the promise of a wait or a save. Its error cannot be stored, so a workflow is retried
+   * Returns the promise of a wait or a save. Its error cannot be stored, so the job is retried
    * instead of compensating for a call that may succeed in the next run.
    */
   called<Value>(name: string, result: Promise<Value>): Promise<Value> {
@@ -215,7 +211,6 @@ export class JobSteps {
   waive(name: string): boolean {
     const { state } = this.parts;
     state.checked(() => {
-      state.version.require("waive a step");
       const problem = problemOfStepName(name);
       if (problem !== null) throw invalidCall("waive step", name, problem);
     });
@@ -273,15 +268,13 @@ export class JobSteps {
     race = new RaceWatch(),
   ): Promise<Value> {
     const { state } = this.parts;
-    const call = state.failures.begin(name, race, state.scopes.caller.place === "step");
     this.callCount += 1;
     if (state.openWait?.name === name && state.openWait.race === null) {
       state.openWait.race = race;
-      if (state.isWorkflow) race.onRace(() => this.parts.waits.reportRace(name));
+      race.onRace(() => this.parts.waits.reportRace(name));
     }
     return race.watched(result, () => {
       state.races.noteResult();
-      state.failures.noteValue();
       this.parts.ending.reportIfRequested();
     }, (error) => {
       state.races.noteResult();
@@ -289,7 +282,7 @@ export class JobSteps {
       if (isLate || state.host.job.endReason !== null) tolerateUnhandled(error);
       if (error instanceof StepError && state.openWait) state.openWait.followsFailure = true;
       if (error instanceof StepError && error.step === name) state.names.noteFailure(name);
-      state.failures.noteError(call, error, isLate);
+      state.failed.noteRejection({ name, race, thrown: error });
       this.parts.ending.reportIfRequested();
     });
   }

@@ -36,7 +36,7 @@ export function outgoingOf(
   if (typeof to === "string") return { message: messageOf(host, to, value, options) };
   if (!isRecipient(to)) {
     const reason = "its destination must be a queue, an event or the name of a topic. Pass the " +
-      "result of client.workflow or client.event as the first argument";
+      "result of client.queue or client.event as the first argument";
     throw new TrilogError("invalid_argument", `Cannot send a message: ${reason}`);
   }
   const text = jsonOf(value, "the job", undefined, to.declared);

@@ -108,7 +108,7 @@ Object.defineProperty(WatchedPromise.prototype, "constructor", {
 
 /** Observes what a handler does with the promise of one step. */
 export class RaceWatch {
-  /** Whether the handler has received the value or the error of a workflow's step. */
+  /** Whether the handler has received the value or the error of a step. */
   isFinished = false;
   private readonly usage = new Usage();
   private readonly reactions = this.usage.reactions;
@@ -148,16 +148,6 @@ export class RaceWatch {
   /** Whether the handler has awaited the promise, or has passed it to anything that does. */
   get isObserved(): boolean {
     return this.usage.isObserved;
-  }
-
-  /** Whether the handler has provided for a failure of the step, or no longer needs the step. */
-  get catchesErrors(): boolean {
-    return this.hasLost ||
-      this.isOnlyUsedBy((reaction) =>
-        isBuiltIn(reaction.reject)
-          ? /\b(allSettled|any) \((<anonymous>|native)/.test(callerOf(reaction))
-          : typeof reaction.reject === "function"
-      );
   }
 
   /** Whether only `Promise.all` and `Promise.race` use the step, which drop all errors but the first. */

@@ -20,16 +20,18 @@ export class RunEnding {
   constructor(private readonly state: RunState) {}
 
   /**
-   * Returns why a job with a version must be held instead of failing its attempt, or null. A death may
-   * send the job's clean-up, so it needs a handler that has matched the record and accepted the state.
+   * Returns why the job must be held instead of failing its attempt, or null. The death of a job with
+   * a version may send its clean-up, so it needs a handler that has matched the record and accepted
+   * the state.
    */
   reasonToHold(error: unknown, isFatal: boolean): string | null {
-    const { uncalled, advice, host: { job, versioned } } = this.state;
-    const refusesState = versioned!.restarts > 0 && job.view === null && awaitsRepair(error);
+    const { uncalled, advice, version, host: { job, versioned } } = this.state;
+    const refusesState = versioned.restarts > 0 && job.view === null && awaitsRepair(error);
     // The job's timeout may be shorter than the time for which calls are held back.
     const isMismatch = error instanceof MismatchError ||
       (uncalled.hasHeldCalls && job.signal.aborted && error === job.signal.reason);
-    if (!refusesState && !(uncalled.hasRequired && (isFatal || isMismatch))) return null;
+    const needsReplay = isMismatch || (isFatal && version.isStrict);
+    if (!refusesState && !(uncalled.hasRequired && needsReplay)) return null;
     const cause = isMismatch ? this.fatalError : error;
     const reason = cause == null ? uncalled.reason : "its handler fails before it has replayed " +
       `${uncalled.hasRequired ? visible(uncalled.first.name) : "its state"}. Deploy code that ` +
@@ -74,8 +76,7 @@ export class RunEnding {
     const hasResult = "output" in ending && !followsRequest;
     this.checkOpenWait(hasResult);
     state.phase = hasResult && state.mistake === null ? "returned" : "failed";
-    if (state.isWorkflow) await this.finishWorkflow(ending);
-    else if (state.order.isBusy) await state.idle();
+    await this.finishBranches(ending);
     state.isOver = true;
     if (state.mistake !== null) throw state.mistake.error;
     if ("error" in ending && ending.step !== undefined) {
@@ -90,9 +91,7 @@ export class RunEnding {
     if (state.host.job.endReason !== null) return ending.output;
     state.scopes.complete();
     state.warnIfPathChanged();
-    for (const predicate of [...state.failures.warnings, ...state.failed.warnings]) {
-      state.warn(predicate);
-    }
+    for (const predicate of state.failed.warnings) state.warn(predicate);
     return ending.output;
   }
 
@@ -114,8 +113,8 @@ export class RunEnding {
     state.mistake ??= { error, mayBeInStep: false };
   }
 
-  /** Lets the branches of a workflow end, and then stores its failures or lets the job die of them. */
-  private async finishWorkflow(ending: Ending): Promise<void> {
+  /** Lets the branches of the handler end, and then stores their failures or lets the job die of them. */
+  private async finishBranches(ending: Ending): Promise<void> {
     const { state, state: { failed, host: { job } } } = this;
     const step = "error" in ending ? ending.step : undefined;
     const error = "error" in ending ? ending.error ?? `The handler threw ${ending.error}` : null;
@@ -148,22 +147,12 @@ export class RunEnding {
 
   /** A `PermanentError` prevails over a requested retry or release, and that over other errors. */
   private endWithoutResult(ending: Ending, followsRequest: boolean): void {
-    const { state } = this;
-    const error = "error" in ending ? ending.error : state.requested?.error;
+    const error = "error" in ending ? ending.error : null;
     // A request rejects the step that made it, and a `catch` may answer that with an error of its own.
-    const mayBeReaction = followsRequest && !state.failures.isFromCall(error);
-    if ("error" in ending && error instanceof PermanentError && !mayBeReaction) throw error;
-    const hidden = this.hiddenBy(error);
-    if (hidden !== null) throw hidden;
-    const warning = state.isWorkflow ? null : state.failures.warningAbout(error);
-    if (warning !== null) state.warn(warning);
-    state.requested?.report().catch(ignoreLostReport);
+    const mayBeReaction = followsRequest && !(error instanceof StepError);
+    if (error instanceof PermanentError && !mayBeReaction) throw error;
+    this.state.requested?.report().catch(ignoreLostReport);
     if ("error" in ending) throw error;
-  }
-
-  /** No error overtakes that of a workflow's step, which is thrown when the run is idle. */
-  private hiddenBy(error: unknown): PermanentError | null {
-    return this.state.isWorkflow ? null : this.state.failures.hiddenBy(error);
   }
 
   /**
@@ -172,7 +161,7 @@ export class RunEnding {
    */
   requeue(requeue: Requeue): Promise<unknown> {
     const { state, state: { scopes, host } } = this;
-    const isOfStep = state.isWorkflow && scopes.caller.place === "step";
+    const isOfStep = scopes.caller.place === "step";
     const value = scopes.giveUp(requeue, isOfStep);
     if (isOfStep) return Promise.resolve(value);
     const report = () => state.failed.store()?.finally(requeue.report) ?? requeue.report();
@@ -192,8 +181,7 @@ export class RunEnding {
   }
 
   private get mayRequeue(): boolean {
-    const { phase, order, failed, requested } = this.state;
-    return phase === "running" && !order.isBusy && !failed.hasFinal &&
-      this.hiddenBy(requested?.error) === null;
+    const { phase, order, failed } = this.state;
+    return phase === "running" && !order.isBusy && !failed.hasFinal;
   }
 }

@@ -7,7 +7,7 @@ import { Scope } from "./message_scopes.ts";
 import { QueueAdvice, StepAdvice } from "./step_advice.ts";
 import type { StepHost } from "./step_host.ts";
 
-/** What the handler has returned or thrown, or the step of a workflow that needs another run. */
+/** What the handler has returned or thrown, or the step that needs another run. */
 export type Ending = { readonly output: unknown } | {
   readonly error: unknown;
   readonly step?: FailedStep;
@@ -19,18 +19,19 @@ export class RunSetup {
   /** The spans of this attempt, or null if the client does not trace. */
   trace: AttemptTrace | null = null;
   /** Creates the topics of messages before they are stored. */
-  prepareTopics: ((list: MessageList) => Promise<void> | void) | null = null;
-  /** Is called when a wait has suspended the job. */
-  onSuspended: (() => void) | null = null;
+  prepareTopics: ((list: MessageList, isRetry: boolean) => Promise<void> | void) | null = null;
   /** Ends the wait for the handler. It is null until the handler runs, and only its first call counts. */
   endRun: ((ending: Ending) => void) | null = null;
-  advice: StepAdvice;
-  isWorkflow = false;
+  queueAdvice: QueueAdvice = UNDECLARED;
+  /** It is null until something needs {@link advice}. */
+  builtAdvice: StepAdvice | null = null;
   /** The scope of the handler outside its steps. */
   readonly scope: Scope = new Scope();
 
-  constructor(readonly host: StepHost) {
-    this.advice = new StepAdvice(host, UNDECLARED);
+  constructor(readonly host: StepHost) {}
+
+  get advice(): StepAdvice {
+    return this.builtAdvice ??= new StepAdvice(this.host, this.queueAdvice);
   }
 
   /** Returns the result of the handler or of a step in a form that may await the worker's `stop`. */

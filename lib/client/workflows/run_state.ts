@@ -8,7 +8,6 @@ import { printable, visible } from "../../base/text/visible.ts";
 import type { SentMessage } from "../../protocol/jobs/job_messages.ts";
 import type { AttemptTrace } from "../tracing/attempt_trace.ts";
 import type { Requeue } from "../workers/job.ts";
-import { CallFailures } from "./call_failures.ts";
 import { DeferredFailures, FAILURES_CURSOR } from "./deferred_failures.ts";
 import { type FailedStep, FailedSteps, stepErrorOf } from "./failed_steps.ts";
 import { Interruptions } from "./interruptions.ts";
@@ -52,7 +51,6 @@ export class RunState {
   readonly host: StepHost;
   readonly names: StepNames;
   readonly order: StepOrder<Task>;
-  readonly failures: CallFailures;
   readonly interruptions: Interruptions;
   readonly failed: FailedSteps;
   readonly uncalled: UncalledSteps;
@@ -67,8 +65,6 @@ export class RunState {
   /** Whether the run is over, so that it starts and stores nothing more. */
   isOver = false;
   hasStepFailed = false;
-  /** The steps of a plain queue that have failed, and that the handler has not repeated. */
-  readonly caughtSteps: Set<string> = new Set();
   /** The first mistake of usage. If a step may have made it, no running step can be trusted. */
   mistake: { readonly error: Error; readonly mayBeInStep: boolean } | null = null;
   /** The retry or release that the handler has asked for. It waits for the running steps. */
@@ -81,7 +77,6 @@ export class RunState {
     this.scopes = new MessageScopes(setup.scope, (predicate) => this.warn(predicate));
     this.names = new StepNames(steps);
     this.order = new StepOrder(host.clock, steps.length);
-    this.failures = new CallFailures(host.clock);
     this.interruptions = new Interruptions(host.clock, host.interruptedAfter ?? null);
     this.races = new TimerRaces(host.clock);
     const cursor = steps.find(({ name, kind }) => name === FAILURES_CURSOR && kind === "cursor");
@@ -104,18 +99,14 @@ export class RunState {
     return this.setup.advice;
   }
 
-  get isWorkflow(): boolean {
-    return this.setup.isWorkflow;
-  }
-
   get hasHandlerEnded(): boolean {
     return this.phase !== "running" || this.mistake !== null;
   }
 
-  /** Whether the calling code is a workflow's handler, and is outside its steps. */
+  /** Whether the calling code is outside the handler's steps. */
   get setsFailureAside(): boolean {
     const { place, hasTimedOut } = this.scopes.caller;
-    return this.isWorkflow && place !== "step" && !hasTimedOut;
+    return place !== "step" && !hasTimedOut;
   }
 
   /** Runs a check of the handler's call. What it refuses fails the attempt, even if it is caught. */
@@ -164,14 +155,14 @@ export class RunState {
 
   /** Begins a new call once the handler has called the stored entries that its job requires. */
   afterReplay<Value>(call: () => Promise<Value>): Promise<Value> {
-    if (!this.isWorkflow || !this.uncalled.holdsCallsBack) return call();
+    if (!this.uncalled.holdsCallsBack) return call();
     const endOfReplay = () => this.order.turnOf(Infinity);
     return this.uncalled.hold(endOfReplay, () => void this.reactToFailures()).then(call);
   }
 
   /** Is called when a job is done or suspended. A compensation is usually its newest step. */
   warnIfPathChanged(): void {
-    if (this.isWorkflow && this.uncalled.last !== null) this.advice.skippedStep(this.uncalled.last);
+    if (this.uncalled.last !== null) this.advice.skippedStep(this.uncalled.last);
   }
 
   /** Starts something that must be stored before the job is suspended or its attempt ends. */
@@ -214,7 +205,7 @@ export class RunState {
     return new Promise((resolve) => this.host.clock.nextTurn(resolve));
   }
 
-  /** Ends the run of a workflow for a step that needs a retry, and otherwise throws its failures. */
+  /** Ends the run for a step that needs a retry, and otherwise throws its failures. */
   async idle(): Promise<void> {
     this.isAwaitingIdle = true;
     do {
@@ -246,7 +237,7 @@ export class RunState {
     if (this.mistake?.mayBeInStep) return 0;
     if (race === null) return Infinity;
     const hasReturned = this.phase === "returned";
-    if (this.isWorkflow && hasReturned && !race.hasLost && race.isRacing) this.advice.timerInRace();
+    if (hasReturned && !race.hasLost && race.isRacing) this.advice.timerInRace();
     if (hasReturned || race.hasLost) return LOSER_PATIENCE_MS;
     const mayHaveTimedOut = this.phase === "failed" && !this.hasStepFailed && race.isWrapped;
     if (!race.isRacing && !mayHaveTimedOut) return Infinity;
@@ -257,21 +248,21 @@ export class RunState {
     return holdsFailureBack ? Infinity : SUSPECTED_LOSER_PATIENCE_MS;
   }
 
-  /** Returns the promise of a workflow's call that has failed. */
+  /** Returns the promise of a call that has failed. */
   setAside(step: FailedStep): Promise<never> {
     step.race.onUse(() => void this.reactToFailures());
     void this.reactToFailures();
     return this.failed.add(step);
   }
 
-  /** Ends a workflow's run once it is idle, for a call whose error is never thrown. */
+  /** Ends the run once it is idle, for a call whose error is never thrown. */
   endRunAt(name: string, thrown: unknown, requeue: Requeue | null): Promise<never> {
     const [race, isOwnRelease] = [new RaceWatch(), requeue !== null];
     const step = { name, race, thrown, requeue, isOwnRelease };
     return this.setAside({ ...step, isFinal: false, mayHaveSucceeded: false });
   }
 
-  /** Ends a workflow's run once it is idle, without counting its attempt. */
+  /** Ends the run once it is idle, without counting its attempt. */
   releaseAt(name: string): Promise<never> {
     return this.endRunAt(name, endedError(), this.host.job.requeueOf("release", {}));
   }
@@ -289,7 +280,7 @@ export class RunState {
 
   async prepare(list: MessageList): Promise<void> {
     await list.validate();
-    await patiently(this.host, () => this.setup.prepareTopics?.(list));
+    await patiently(this.host, () => this.setup.prepareTopics?.(list, this.host.job.attempt > 1));
   }
 
   /** Returns the call that saves a cursor's JSON text after all earlier saves. */
@@ -309,7 +300,7 @@ export class RunState {
   private write(call: Call, messages: readonly SentMessage[]): Promise<unknown> {
     const request = requestOf(call);
     request.messages = messages;
-    request.restartsTimeout = this.isWorkflow;
+    request.restartsTimeout = true;
     return this.version.send(request, resultOf);
   }
 

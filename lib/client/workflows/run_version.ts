@@ -1,6 +1,5 @@
 /** This module sends the writes of a run with the version of its worker. */
 
-import { TrilogError } from "../../base/errors.ts";
 import type { StepResponse } from "../../protocol/jobs/job_steps.ts";
 import type { StepCall, StepHost } from "./step_host.ts";
 import { requestOf, resultOf } from "./step_requests.ts";
@@ -14,20 +13,13 @@ export class RunVersion {
   private storing: Promise<unknown> | null = null;
 
   constructor(private readonly host: StepHost, private readonly uncalled: UncalledSteps) {
-    this.isStrict = (host.versioned?.version ?? 0) > 0;
-    this.isStored = !host.versioned?.needsVersion;
-  }
-
-  /** Throws `invalid_argument` unless the worker has a version. */
-  require(action: string): void {
-    if (this.host.versioned) return;
-    const reason = "that needs a workflow with a version. Pass version: 1 to client.workflow";
-    throw new TrilogError("invalid_argument", `Cannot ${action}: ${reason}`);
+    this.isStrict = host.versioned.version > 0;
+    this.isStored = !host.versioned.needsVersion;
   }
 
   /** Returns the kind of the wait with this name that an earlier run has left open. */
   kindOfOpenWait(name: string): string | undefined {
-    return this.host.versioned?.openWaits.find((wait) => wait.name === name)?.kind;
+    return this.host.versioned.openWaits.find((wait) => wait.name === name)?.kind;
   }
 
   /** Keeps the job from older workers before a step has its effect. Returns null if that is done. */
@@ -42,15 +34,13 @@ export class RunVersion {
     read: (host: StepHost, response: StepResponse) => Value,
   ): Promise<Value> {
     const { host } = this;
-    if (host.versioned) {
-      // A rollback must still reach a job that this worker has only replayed.
-      const isReplay = this.uncalled.hasRequired ||
-        (this.isStrict && this.kindOfOpenWait(call.name) === call.kind);
-      call.version = isReplay ? 0 : host.workerVersion!;
-    }
+    // A rollback must still reach a job that this worker has only replayed.
+    const isReplay = this.uncalled.hasRequired ||
+      (this.isStrict && this.kindOfOpenWait(call.name) === call.kind);
+    call.version = isReplay ? 0 : host.workerVersion;
     return host.store(call).then((response) => {
       this.isStored ||= call.version > 0 && response.status === "stored";
-      if (host.versioned && response.isCancelling) this.isCancelling = host.job.isDraining = true;
+      if (response.isCancelling) this.isCancelling = host.job.isDraining = true;
       return read(host, response);
     });
   }

@@ -1,15 +1,11 @@
 /**
- * This module warns about handlers that rely on what only a workflow does, and about steps and
+ * A worker warns about handlers that probably do not mean what they do, and about steps and
  * limiters that block a run. It prints most warnings once for a declared queue.
  */
 
 import type { Timer } from "../../base/time/clock.ts";
-import { formatDuration } from "../../base/text/units.ts";
 import { printable, visible } from "../../base/text/visible.ts";
-import { SENT_HEADER } from "../../protocol/jobs/job_messages.ts";
-import { PARENT_HEADER } from "../../protocol/jobs/parent_link.ts";
-import { DEFAULT_UNIQUE_FOR_MS } from "../jobs/job_ids.ts";
-import type { StepCall, StepHost } from "./step_host.ts";
+import type { StepHost } from "./step_host.ts";
 import { HOLD_MS } from "../../protocol/jobs/job_versions.ts";
 
 /** What the runs of one declared queue share. */
@@ -57,31 +53,6 @@ export class StepAdvice {
     this.host.warn(`Job ${this.host.job.address} ${predicate}`);
   }
 
-  suspendedAfterFailure(step: string): void {
-    this.once(
-      "caught step",
-      `was suspended although step ${visible(step)} had failed. That step will run again after ` +
-        `the wait, even if a catch block has compensated for it. With ${this.declaration}, a ` +
-        "step is retried before its error is thrown, and does not run again afterwards",
-    );
-  }
-
-  /** The id of a child or of a sent job is only a label, and no subscription can hold an id. */
-  suspendedIn({ kind, name, forMs, untilMs }: StepCall): void {
-    const { job, clock } = this.host;
-    const isLabel = job.headers.some(({ key }) => key === PARENT_HEADER || key === SENT_HEADER);
-    if (job.id === null || isLabel || job.groupName !== job.topic) return;
-    const endMs = untilMs ?? clock.wallMs() + (forMs ?? (kind === "children" ? 0 : Infinity));
-    if (endMs - job.timestampMs <= DEFAULT_UNIQUE_FOR_MS) return;
-    this.once(
-      "id",
-      `may still be in wait ${visible(name)} when its id expires, which by default is ` +
-        `${formatDuration(DEFAULT_UNIQUE_FOR_MS)} after it was added. Adding a job with the same ` +
-        "id would then start a second job. Use client.workflow, which deduplicates an id until " +
-        "its job has finished",
-    );
-  }
-
   timerInRace(): void {
     this.once(
       "timer",
@@ -126,8 +97,8 @@ export class StepAdvice {
   ignoredTimeout(step: string): void {
     this.once(
       "timeout",
-      `ignores the timeoutMs of step ${visible(step)}, because that option works only in a ` +
-        "workflow (client.workflow), and not for a step inside another step",
+      `ignores the timeoutMs of step ${visible(step)}, because it is nested. ` +
+        "Give the option to the outermost step",
     );
   }
 
@@ -158,18 +129,19 @@ export class StepAdvice {
     );
   }
 
-  ignoredRetries(step: string, isWorkflow: boolean): void {
-    const reason = isWorkflow
-      ? "it is nested. Give the option to the outermost step"
-      : `only a workflow retries single steps. Use ${this.declaration}`;
-    this.once("retries", `ignores the retries of step ${visible(step)}, because ${reason}`);
+  ignoredRetries(step: string): void {
+    this.once(
+      "retries",
+      `ignores the retries of step ${visible(step)}, because it is nested. Give the option to ` +
+        "the outermost step",
+    );
   }
 
   excessRetries(step: string, retries: number): void {
     this.once(
       "excess retries",
       `retries step ${visible(step)} at most ${retries} times, because a step cannot have more ` +
-        "retries than its workflow. Raise the workflow's option retries to allow more",
+        "retries than its queue. Raise the queue's option retries to allow more",
     );
   }
 
@@ -189,7 +161,7 @@ export class StepAdvice {
 
   /** Warns if `activity` stays the same for a minute. It is null while a step is running. */
   watchForStall(activity: () => number | null): void {
-    if (!this.queue.hasBlockedStep || this.queue.printed.has("stall")) return;
+    if (this.queue.printed.has("stall")) return;
     const before = activity();
     this.stallTimer = this.host.clock.after(STALL_MS, () => {
       if (before === null || activity() !== before) return this.watchForStall(activity);
@@ -227,10 +199,5 @@ export class StepAdvice {
   stop(): void {
     this.stopWatchingHandler();
     this.stopWatchingSteps();
-  }
-
-  private get declaration(): string {
-    const { groupName, topic } = this.host.job;
-    return groupName === topic ? "client.workflow" : "event.workflow";
   }
 }

@@ -44,8 +44,8 @@ export class StepCalls {
     const ended = state.checked(() => {
       const ended = state.names.claim("run step", name, "step");
       if (state.version.isStrict && state.scopes.caller.place === "step") {
-        const reason = "it is inside another step, which a workflow with a version does not " +
-          "allow, because a replay would never call it. Make the outer step a plain function";
+        const reason = "it is inside another step, so a replay would never call it. " +
+          "Make the outer step a plain function";
         throw invalidCall("run step", name, reason);
       }
       if (ended !== undefined || typeof run === "function") return ended;
@@ -64,7 +64,7 @@ export class StepCalls {
         return state.afterReplay(() => this.tryStep(name, run, tried, race, trace));
       });
     }
-    if (options?.retries !== undefined) state.advice.ignoredRetries(name, state.isWorkflow);
+    if (options?.retries !== undefined) state.advice.ignoredRetries(name);
     if (options?.timeoutMs !== undefined) state.advice.ignoredTimeout(name);
     const task = { race };
     return state.start(name, task, () => this.tracedStep(name, run, task, null));
@@ -82,7 +82,6 @@ export class StepCalls {
   private sendAtEnd(topic: Destination, value: unknown, given: SendAtEndOptions, scope: Scope) {
     const { state } = this;
     state.checked(() => {
-      state.version.require("send a message at the end");
       const { ifDead = false, ...options } = given;
       const outgoing = outgoingOf(state.host, topic, value, options);
       const problem = problemOfEndMessage(outgoing.message);
@@ -115,7 +114,7 @@ export class StepCalls {
     return retries;
   }
 
-  /** Runs a step of a workflow, whose handler receives no error but a `StepError` or a mistake. */
+  /** Runs an outermost step, whose caller receives no error but a `StepError` or a mistake. */
   private async tryStep(
     name: string,
     run: StepFunction,
@@ -177,8 +176,6 @@ export class StepCalls {
   private async runAndStore(name: string, run: StepFunction, task: Task, tried: StepTry | null) {
     const { state, state: { scopes, host, host: { clock, job } } } = this;
     const startedMs = clock.monotonicMs();
-    const isNested = scopes.caller.place === "step";
-    state.caughtSteps.delete(name);
     const own = scopes.open(name);
     try {
       const result = await own.run(() => this.callFunction(run, own, tried?.timeoutMs));
@@ -203,7 +200,6 @@ export class StepCalls {
       const hasReturned = task.race === null && requeue === null;
       this.hasLostValue ||= hasReturned;
       if (tried === null) {
-        if (!isNested) state.caughtSteps.add(name);
         state.names.release(name);
         throw thrown;
       }

@@ -1,4 +1,4 @@
-/** This module defines the error that a workflow's handler gets for a step that has failed. */
+/** This module defines the error that a handler gets for a step that has failed. */
 
 import { PermanentError } from "../workers/job_errors.ts";
 
@@ -17,7 +17,7 @@ export interface StepFailure {
 }
 
 /**
- * A step of a workflow has thrown a `PermanentError`, or has used up its retries. The error has the
+ * A step has thrown a `PermanentError`, or has used up its retries. The error has the
  * name and the message of the original, but not its class or its other fields, so that it is equal
  * in every run. If the handler does not catch it, the job is dead.
  */

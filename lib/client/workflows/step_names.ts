@@ -47,7 +47,7 @@ export class StepNames {
     if (this.used.has(name)) {
       const reason = this.failed.has(name)
         ? "the handler has used this name already, for a step that has failed permanently. A " +
-          "workflow retries its steps itself, so remove your own retry loop around this step, or " +
+          "worker retries steps itself, so remove your own retry loop around this step, or " +
           "add the attempt number to its name"
         : "the handler has used this name already. In a loop, give each item its own name";
       throw invalidCall(action, name, reason);

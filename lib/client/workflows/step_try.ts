@@ -1,4 +1,4 @@
-/** This module decides what the failure of one try of a workflow's step means. */
+/** This module decides what the failure of one try of an outermost step means. */
 
 import type { Job, Requeue } from "../workers/job.ts";
 import { PermanentError } from "../workers/job_errors.ts";

@@ -32,14 +32,14 @@ export interface RunningStep extends StepContext {
   ): void;
 }
 
-/** What the function of a step receives, with the parts that concern workflows. */
+/** What the function of a step receives, in full. */
 export interface WorkflowStep extends RunningStep {
   /** Aborts at the step's `timeoutMs`, and whenever `job.signal` does. */
   readonly signal: AbortSignal;
   /**
    * Stores a message with this step, and sends it exactly once when the job is done, cancelled,
    * expired or lost. A dead job keeps it until the job is removed. A restart keeps it too, and all
-   * such messages of a job have at most 64 KiB. It needs a workflow with a `version`.
+   * such messages of a job have at most 64 KiB.
    */
   sendAtEnd<Input>(
     this: void,
@@ -83,12 +83,12 @@ export interface SignalOptions {
 /** The options of `job.step`. */
 export interface StepOptions {
   /**
-   * How often a workflow retries this step before it throws a `StepError`. It defaults to the
-   * workflow's `retries`, and cannot be more.
+   * How often this step is retried before it throws a `StepError`. It defaults to the
+   * queue's `retries`, and cannot be more.
    */
   readonly retries?: number | undefined;
   /**
-   * In a workflow, the time after which one try fails with an error named `TimeoutError`, and
+   * The time after which one try fails with an error named `TimeoutError`, and
    * `step.signal` aborts. A late value and its messages are discarded, but a late effect is possible.
    */
   readonly timeoutMs?: number | undefined;
@@ -139,8 +139,8 @@ export interface ChildrenOptions {
   readonly timeoutMs?: number | undefined;
   /**
    * Whether the parent goes on waiting while a child is dead, so that retrying the child continues
-   * it. The child ends when it is done, is cancelled or leaves the list of dead jobs. By default, a workflow waits unless the child has thrown a `PermanentError`,
-   * and a plain queue does not wait.
+   * it. The child ends when it is done, is cancelled or leaves the list of dead jobs. By default, the
+   * parent waits unless the child has thrown a `PermanentError`.
    */
   readonly repairable?: boolean | undefined;
 }

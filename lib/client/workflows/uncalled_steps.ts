@@ -1,7 +1,7 @@
 /**
  * This module holds the new calls of a run back until its handler has called what the job has stored.
- * A job with a version requires every step and wait, and any other job only the steps that have
- * failed. "Versions" and "Skipped failures" in DESIGN.md give the reasons.
+ * A job with a version requires every step and wait, and a job of version 0 only its waits and the
+ * steps that have failed. "Versions" and "Jobs of version 0" in DESIGN.md give the reasons.
  */
 
 import { visible } from "../../base/text/visible.ts";
@@ -33,10 +33,10 @@ export class UncalledSteps {
   private isRefused = false;
 
   constructor(private readonly host: StepHost, steps: readonly DeliveredStep[]) {
-    this.version = host.versioned?.version ?? 0;
-    const required = this.version > 0
-      ? [...steps.filter(isEntryOfHandler), ...host.versioned!.openWaits]
-      : steps.filter(({ error }) => error);
+    const { version, openWaits } = host.versioned;
+    this.version = version;
+    const entries: DeliveredStep[] = [...steps.filter(isEntryOfHandler), ...openWaits];
+    const required = entries.filter(({ kind, error }) => version > 0 || kind !== "step" || error);
     for (const entry of required) this.required.set(entry.name, entry);
     if (this.version === 0) {
       this.last = steps.findLast(({ kind }) => kind !== "cursor")?.name ?? null;
@@ -105,16 +105,16 @@ export class UncalledSteps {
   /** A stored cursor lets an unchanged handler without a version resume behind any step. */
   noteCursorRead(): void {
     this.last = null;
-    this.excuseFailures();
+    this.excuseAll();
   }
 
   /** Such a handler has found that its job is not needed, or has done its work without steps. */
   noteReturnBeforeSteps(): void {
-    if (this.hasRequired) this.excuseFailures();
-    else this.last = null;
+    if (![...this.required.values()].some(({ error }) => error)) this.last = null;
+    this.excuseAll();
   }
 
-  private excuseFailures(): void {
+  private excuseAll(): void {
     if (this.version > 0) return;
     for (const name of this.required.keys()) this.noteCall(name);
   }
@@ -134,12 +134,20 @@ export class UncalledSteps {
     const { version, unaccepted } = this;
     const { name, kind } = this.first;
     const waive = `job.waive(${JSON.stringify(name)})`;
+    if (version === 0 && kind !== "step") {
+      return `it began without a version and has reached wait ${visible(name)}, which this ` +
+        "handler has not called before doing something new. An earlier run may have caught the " +
+        "failure of a step, which was not stored, and compensated for it. Skip that step in such " +
+        "jobs: branch on job.waive(NAME), which returns whether the job has stored the " +
+        `compensating step NAME. Call ${waive} only if the wait was removed, or if the new step ` +
+        "may safely run";
+    }
     if (version === 0) {
       return `it may have compensated for the failure of step ${visible(name)} in an earlier ` +
         "run, but this handler continues without calling that step. Restore the call and the " +
-        "code that catches its error, before any new step, and retry the job if it is dead. The " +
+        "code that catches its error, before any new step. The " +
         "step's function may be empty. If other jobs have stored different steps at that point, " +
-        `${this.host.versioned ? "" : "give the workflow a version and "}branch on ${waive}. If ` +
+        `branch on ${waive}. If ` +
         "the handler is unchanged, it depends on something outside its steps, such as the time";
     }
     if (unaccepted !== null) {
@@ -149,7 +157,7 @@ export class UncalledSteps {
     }
     return `it began with version ${version} and has stored ${kind === "step" ? "step" : "wait"} ` +
       `${visible(name)}, which this handler has not called before doing something new. If a ` +
-      "deployment has added, renamed or moved steps, raise the workflow's version, and keep the " +
+      "deployment has added, renamed or moved steps, raise the queue's version, and keep the " +
       `old code for jobs whose job.version is ${version}. Call ${waive} only if that call was ` +
       "removed, because a renamed step would run again. If the handler is unchanged, it depends " +
       "on something outside its steps, such as the time";

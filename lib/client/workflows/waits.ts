@@ -73,18 +73,17 @@ export function childrenFields(
   name: string,
   children: readonly ChildJob[],
   options: ChildrenOptions,
-  isWorkflow: boolean,
 ): WaitFields {
   requireKnownOptions(options, ["timeoutMs", "repairable"]);
   if (!Array.isArray(children) || sourcesOf(children).length < children.length) {
     const reason = "pass a list of the values that queue.child returns";
     throw invalidCall("create the children of", name, reason);
   }
-  const { timeoutMs, repairable = isWorkflow } = options;
+  const { timeoutMs, repairable = true } = options;
   return {
     forMs: timeoutOf(timeoutMs),
     repairable: flagOption("repairable", repairable),
-    reportsPermanent: isWorkflow && options.repairable === undefined,
+    reportsPermanent: options.repairable === undefined,
   };
 }
 
