@@ -402,7 +402,7 @@ export class GroupMachine implements StateMachine {
         return true;
       case "restore_steps":
         if (levelOf(context) < JOB_STEPS_LEVEL) return false;
-        restoreSteps(this, command.topic, command.page);
+        restoreSteps(this, command.topic, command.page, levelOf(context));
         return true;
       case "store_outcome":
         return levelOf(context) >= LATE_COPIES_LEVEL &&

@@ -12,7 +12,7 @@ import { forgetFinished } from "./failures/failure_records.ts";
 import { type RecordedState, ResultRecorder } from "./results/result_records.ts";
 import { applyNotice, recordAppend, recordDrop, recordRoute } from "../workflows/children.ts";
 import { recordEndings } from "../workflows/endings.ts";
-import { emptyRecord, withFields } from "../workflows/job_record.ts";
+import { acceptsLateSuccess, emptyRecord, withFields } from "../workflows/job_record.ts";
 import { releaseTopics } from "../workflows/restored_steps.ts";
 import type { EntrySteps } from "../workflows/step_batch.ts";
 import {
@@ -105,12 +105,18 @@ export class WorkEntry implements StepContext, ChangeContext {
       : undefined;
     if (observe !== undefined) cancelBeforeEndings(this, owner, changes);
     // The filter is lazy, so that each change is checked after those before it have been applied.
-    const allowed = changes.some(({ kind }) => kind === "supersede")
-      ? changes.values().filter((one) =>
-        one.kind !== "supersede" || maySupersede(this.state, owner, one)
-      )
+    const allowed = changes.some(({ kind }) => kind === "supersede" || kind === "complete_late")
+      ? changes.values().filter((one) => this.isAllowed(owner, one))
       : changes;
     this.recorder.record(owner, allowed, (change) => this.applyChange(owner, change), observe);
+  }
+
+  /** The leader may not have seen an earlier entry that gave a job its record. */
+  private isAllowed(owner: SharePartition, change: Change): boolean {
+    const { kind, from, to } = change;
+    if (kind === "supersede") return maySupersede(this.state, owner, change);
+    return kind !== "complete_late" ||
+      this.state.records.within(owner.number, from, to).every(acceptsLateSuccess);
   }
 
   private applyChange(owner: SharePartition, change: Change): void {

@@ -35,6 +35,7 @@ interface Ending {
 
 const ENDINGS: { readonly [Kind in Change["kind"]]?: ResultOutcome } = {
   complete: "done",
+  complete_late: "done",
   finish: "done",
   reject: "dead",
   give_up: "dead",
@@ -63,10 +64,12 @@ export function recordEndings(
   const cancelsDead = kind === "cancel" && context.level >= DEAD_CHILDREN_LEVEL;
   for (const jobs of table.list(from, to)) {
     if (changedJob(jobs, change, entry) === null) continue;
-    // A dead job sent its outcome when it died, so its later removal sends no second outcome.
-    const wasDead = jobs.state === "dead" || jobs.state === "copied";
+    // A dead job sent its outcome when it died, so its later removal sends no second outcome. A late
+    // success does, like the success of a retry.
+    const isRemoval = (jobs.state === "dead" || jobs.state === "copied") &&
+      kind !== "complete_late";
     if (isDeath) cleanUpDead(context, owner, jobs);
-    if (!wasDead) reportAll(context, entry, owner, jobs, state, change.successor);
+    if (!isRemoval) reportAll(context, entry, owner, jobs, state, change);
     else reportRemovals(context, owner, jobs, state === "done" ? "dead" : state);
     if (isDeath) continue;
     for (
@@ -106,15 +109,16 @@ function reportAll(
   owner: SharePartition,
   { from, to, attempts, deliveryId }: JobRange,
   state: ResultOutcome,
-  successor: number | undefined,
+  { kind, delivery, successor }: Change,
 ): void {
   const { failures, records, outbox } = context.state;
   const { number, group } = owner;
   const isDone = state === "done";
+  const reporter = kind === "complete_late" ? delivery : deliveryId;
   for (let offset = from; offset < to; offset += 1) {
     const value = isDone ? entry.valueOf(number, offset) : null;
     const error = isDone ? null : failures.of(owner, offset).at(-1)?.message ?? null;
-    if (isDone) sendAll(context, group, entry.messagesOf(number, offset, deliveryId));
+    if (isDone) sendAll(context, group, entry.messagesOf(number, offset, reporter));
     sendOutcome(context, owner, { state, offset, count: 1, attempts, value, successor }, error);
     const record = records.get(number, offset);
     if (!record?.link || (state === "dead" && defersDeath(record, context.level))) continue;

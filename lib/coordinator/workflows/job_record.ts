@@ -180,6 +180,11 @@ export function awaitsCancellation(record: JobRecord): boolean {
   return record.cancelledBy !== null || lifetimeOf(record).isCancelling;
 }
 
+/** Returns whether the success of a delivery that has ended may still finish the job. */
+export function acceptsLateSuccess(record: JobRecord | undefined): boolean {
+  return record === undefined || !(hasBegun(record) || awaitsCancellation(record));
+}
+
 /** Returns the size of everything in a record but its steps and its lifetime. */
 function bytesWithoutSteps({ signals, signalRequests, link }: JobRecord): number {
   return signals.reduce((sum, signal) => sum + bytesOfSignal(signal), RECORD_BYTES) +

@@ -1,8 +1,8 @@
 /**
- * This module keeps jobs from the workers that would misread their records: those with too low a
- * version, and those that would take a stored failure for a value or a large value for none. A job that is next in line for such
- * a worker is postponed, so that the jobs behind it still run. So is one that must wait for a
- * cancelled job (`replacements.ts`).
+ * Some workers would misread the record of a job: those with too low a version, those that ignore
+ * steps, and those that would take a stored failure for a value or a large value for none. A job that
+ * is next in line for such a worker is postponed, so that the jobs behind it still run. So is one that
+ * must wait for a cancelled job (`replacements.ts`).
  */
 
 import type { BatchRecord } from "../../protocol/batch/batch_reader.ts";
@@ -11,7 +11,13 @@ import type { GroupMachine } from "../machine.ts";
 import type { SharePartition } from "../jobs/table/work_group.ts";
 import type { Round } from "../jobs/dispatch/round.ts";
 import { roundedDueTime } from "../jobs/work_rules.ts";
-import { hasLargeValues, hasStoredFailure, type JobRecord, lifetimeOf } from "./job_record.ts";
+import {
+  hasBegun,
+  hasLargeValues,
+  hasStoredFailure,
+  type JobRecord,
+  lifetimeOf,
+} from "./job_record.ts";
 import { cancellingCountOf, mustAwaitCancelled } from "./replacements.ts";
 import type { JobVersions } from "../../protocol/jobs/job_versions.ts";
 
@@ -20,12 +26,14 @@ const DELAY_PER_JOB_MS = 10;
 const MIN_DELAY_MS = 1_000;
 const MAX_DELAY_MS = 60_000;
 
-type Abilities = Pick<WorkRequest, "version" | "knowsFailures" | "knowsLargeValues">;
-type Ability = "failures" | "large_values";
+type Abilities = Pick<WorkRequest, "version" | "knowsSteps" | "knowsFailures" | "knowsLargeValues">;
+type Ability = "steps" | "failures" | "large_values";
 /** What a job needs of its worker: a lowest version, or an ability of its library. */
 type Need = number | Ability;
 
 const MISSING_ABILITIES: Record<Ability, string> = {
+  steps: "begun their steps, which this worker cannot replay. They wait for a worker that uses " +
+    "one of trilog's libraries or its HTTP API",
   failures: "a failed step, which this worker cannot replay. They wait for a worker with the " +
     "library of version 0.8.0 or later",
   large_values: "large values, which this worker cannot read. They wait for a worker with the " +
@@ -41,10 +49,13 @@ export class PostponedJobs {
   constructor(private readonly machine: GroupMachine) {}
 
   /** Returns an ability that a worker lacks, and that some unfinished job of its group needs. */
-  missingAbilityOf({ group, knowsFailures, knowsLargeValues }: WorkRequest): Ability | null {
+  missingAbilityOf(
+    { group, knowsSteps, knowsFailures, knowsLargeValues }: WorkRequest,
+  ): Ability | null {
     const { machine } = this;
-    if ((knowsFailures && knowsLargeValues) || machine.records.isEmpty) return null;
+    if ((knowsSteps && knowsFailures && knowsLargeValues) || machine.records.isEmpty) return null;
     const stored = machine.sharePartitionsOf(group).map(({ number }) => machine.records.of(number));
+    if (!knowsSteps && stored.some((one) => one?.begunCount)) return "steps";
     if (!knowsFailures && stored.some((one) => one?.failedCount)) return "failures";
     return !knowsLargeValues && stored.some((one) => one?.largeValueBytes) ? "large_values" : null;
   }
@@ -70,7 +81,7 @@ export class PostponedJobs {
     if (owner !== undefined) this.postponed.get(owner)?.delete(offset);
   }
 
-  /** Returns the number of jobs that wait for a worker with a newer library. */
+  /** Returns the number of jobs that wait for a worker with some ability. */
   countOf(group: string): number {
     return this.needsOf(group).filter((need) => typeof need === "string").length;
   }
@@ -128,6 +139,8 @@ function defer(owner: SharePartition, offset: number, jobCount: number, round: R
 /** Returns what a worker lacks to run a job, or null if it may get the job. */
 function unmetNeedOf(worker: Abilities, record: JobRecord | undefined): Need | null {
   const { highestVersion } = lifetimeOf(record);
+  // A version without a step shows that the first step has started, and may have had its effect.
+  if (!worker.knowsSteps && (hasBegun(record) || highestVersion > 0)) return "steps";
   if (worker.version < highestVersion) return highestVersion;
   if (!worker.knowsFailures && hasStoredFailure(record)) return "failures";
   return !worker.knowsLargeValues && hasLargeValues(record) ? "large_values" : null;

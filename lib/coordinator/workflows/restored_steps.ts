@@ -1,5 +1,6 @@
 /** MACHINE. This module restores job records, and passes the rest of a restore's pages to the outbox. */
 
+import { RESTORED_INTERRUPTIONS_LEVEL } from "../../base/levels.ts";
 import type { SavedRecord, StepsPage } from "../../protocol/backups/step_backups.ts";
 import { isInSameTopic } from "../consumer_groups/offset_store.ts";
 import type { ClosedTopic } from "./outbox/withheld_pages.ts";
@@ -36,7 +37,12 @@ export function recordFrom(sharePartition: number, saved: SavedRecord): JobRecor
 }
 
 /** Restores a page, and is idempotent. Without a page, it only records that the topic is closed. */
-export function restoreSteps(state: StepState, topic: ClosedTopic, page: StepsPage | null): void {
+export function restoreSteps(
+  state: StepState,
+  topic: ClosedTopic,
+  page: StepsPage | null,
+  level: number,
+): void {
   if (!state.outbox.withheld.add(topic, page) || !page || !hasSteps(state, page.group)) return;
   for (const saved of page.records) {
     const { partition, offset, cancelledBy } = saved;
@@ -44,8 +50,9 @@ export function restoreSteps(state: StepState, topic: ClosedTopic, page: StepsPa
     if (owner === undefined || state.records.get(owner.number, offset) !== undefined) continue;
     if (isUnfinished(owner, offset)) {
       // The lost cluster may have run the next steps after the backup.
-      const { workflow } = state.group(page.group)!.settings;
-      const interruptedAfter = workflow ? saved.steps.length : saved.interruptedAfter;
+      const isInterrupted = level >= RESTORED_INTERRUPTIONS_LEVEL ||
+        state.group(page.group)!.settings.workflow;
+      const interruptedAfter = isInterrupted ? saved.steps.length : saved.interruptedAfter;
       state.records.set(recordFrom(owner.number, { ...saved, interruptedAfter }));
     } else if (offset >= owner.table.next && cancelledBy !== null) {
       // The scan will find the link of a job that it has yet to admit, but not its cancellation.

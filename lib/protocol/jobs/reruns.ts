@@ -66,6 +66,7 @@ export function headersOfCopy(headers: readonly Header[], topic: string): readon
   }));
 }
 
+/** Only servers of 0.10.0 answer `parent`, `children` and `dead_letter`. */
 export const RETIREMENT_OBSTACLES = [
   "parent",
   "children",
@@ -81,8 +82,8 @@ const deadJob = t.record({ partitionId: t.token, offset: t.whole, stamp: t.whole
 export type DeadJob = t.Decoded<typeof deadJob>;
 
 /**
- * Cancels the dead jobs that are unchanged and that nothing depends on. With `always`, and in a
- * workflow, it also cancels the others, and passes their signals to their reruns. It is idempotent.
+ * Cancels the dead jobs that are unchanged, and passes their signals to their reruns. It is
+ * idempotent.
  */
 export const retireJobsMethod = method(
   "groups.retire_jobs",
@@ -91,6 +92,7 @@ export const retireJobsMethod = method(
     ...partitionFields,
     group: t.name,
     jobs: t.list(deadJob),
+    /** Servers of 0.10.0 need this outside workflows, or they spare jobs on which others depend. */
     always: t.since(WORKFLOWS_LEVEL, t.flag, false),
   },
   { outcomes: t.list(retirement) },

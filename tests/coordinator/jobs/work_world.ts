@@ -112,6 +112,7 @@ export class WorkWorld extends VirtualTime {
       coordinatorPartition: 0,
       term,
       isOver,
+      level: () => this.level,
       barrier: () =>
         this.isCutOff
           ? Promise.reject(new TrilogError("not_leader", "Cannot read: test"))

@@ -16,7 +16,7 @@ const JITTER_BLOCK = 16;
 
 /**
  * Returns the state change for a reported outcome, or null if the outcome is ignored because the
- * delivery has ended.
+ * delivery has ended. In a group with steps, `../requests/late_successes.ts` must confirm a `finish`.
  */
 export function changeForOutcome(
   outcome: Outcome,
@@ -25,19 +25,15 @@ export function changeForOutcome(
   { settings, nowMs, delayMs }: { settings: WorkSettings; nowMs: number; delayMs: number | null },
 ): Pick<Change, "kind" | "delivery" | "untilMs"> | null {
   if (job === null || job.state === "finished") return null;
-  // A late report could otherwise finish a job that has since begun to wait.
-  if (outcome === "done" && settings.steps) {
-    const isCurrent = job.state === "leased" && job.deliveryId === delivery;
-    return isCurrent ? { kind: "complete", delivery, untilMs: 0 } : null;
-  }
+  const isCurrent = job.state === "leased" && job.deliveryId === delivery;
   if (outcome === "done") {
+    if (isCurrent && settings.steps) return { kind: "complete", delivery, untilMs: 0 };
     // In an ordered group, a late report is ignored if the job has been redelivered. Finishing the
     // job would unblock its key while another worker still runs the job.
-    const isRunElsewhere = settings.ordered && job.state === "leased" &&
-      job.deliveryId !== delivery;
+    const isRunElsewhere = settings.ordered && job.state === "leased" && !isCurrent;
     return isRunElsewhere ? null : { kind: "finish", delivery: 0, untilMs: 0 };
   }
-  if (job.state !== "leased" || job.deliveryId !== delivery) return null;
+  if (!isCurrent) return null;
   const isLastAttempt = outcome === "retry" && job.attempts > settings.retries;
   if (outcome === "reject" || isLastAttempt) return { kind: "reject", delivery, untilMs: 0 };
   const untilMs = delayMs !== null

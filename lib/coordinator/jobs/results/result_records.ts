@@ -36,6 +36,7 @@ type EndedJobs = Pick<JobRange, "from" | "to" | "attempts"> & Pick<Change, "succ
 const OUTCOMES: { readonly [Kind in ChangeKind]?: ResultOutcome | null } = {
   finish: "done",
   complete: "done",
+  complete_late: "done",
   cancel: "cancelled",
   supersede: "cancelled",
   expire: "expired",

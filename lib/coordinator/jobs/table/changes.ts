@@ -6,7 +6,7 @@
 
 import { appended } from "../../../base/collections/short_lists.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { HIGHEST_LEVEL } from "../../../base/levels.ts";
+import { HIGHEST_LEVEL, LATE_SUCCESS_LEVEL } from "../../../base/levels.ts";
 import {
   BACKDATED_STATE_LEVEL,
   DEBOUNCE_LEVEL,
@@ -98,6 +98,11 @@ const codes = {
   prolong_wait: 40,
   /** A job that has not started is cancelled in favour of a later one. It requires feature level 5. */
   supersede: 45,
+  /**
+   * Like `finish`, in a group with steps, for jobs that have not begun. It names the delivery that has
+   * reported the success, whose messages are sent. It requires feature level 10.
+   */
+  complete_late: 46,
 } as const;
 export type ChangeKind = keyof typeof codes;
 const kinds = new Map(Object.entries(codes).map(([kind, code]) => [code as number, kind]));
@@ -109,8 +114,9 @@ export interface Change {
   readonly to: number;
   /**
    * For `early_lease` and the kinds that change running jobs, the id of their delivery. Jobs
-   * that have since been delivered again are not changed. For `hide`, `extend` and `give_up`, the
-   * number of attempts that the jobs must have. It is 0 for other kinds.
+   * that have since been delivered again are not changed. For `complete_late`, the id of a delivery
+   * that has ended. For `hide`, `extend` and `give_up`, the number of attempts that the jobs must
+   * have. It is 0 for other kinds.
    */
   readonly delivery: number;
   /**
@@ -240,6 +246,7 @@ export function decodeChanges(bytes: Uint8Array, level: number = HIGHEST_LEVEL):
 function levelOfKind(kind: ChangeKind): number {
   if (kind === "prolong_wait") return BACKDATED_STATE_LEVEL;
   if (kind === "supersede") return DEBOUNCE_LEVEL;
+  if (kind === "complete_late") return LATE_SUCCESS_LEVEL;
   if (codes[kind] >= codes.mark_delivered) return KEY_CLAIMS_LEVEL;
   return codes[kind] >= codes.admit ? JOB_SCAN_LEVEL : 0;
 }
@@ -259,7 +266,7 @@ function readSuccessor(reader: VarintReader, from: number, to: number): number {
 function hasDeliveryId(kind: ChangeKind): boolean {
   return kind === "retry" || kind === "release" || kind === "reject" || kind === "suspect" ||
     kind === "hide" || kind === "extend" || kind === "give_up" || kind === "complete" ||
-    kind === "advance" || kind === "suspend" || kind === "early_lease";
+    kind === "advance" || kind === "suspend" || kind === "early_lease" || kind === "complete_late";
 }
 
 function hasTime(kind: ChangeKind): boolean {

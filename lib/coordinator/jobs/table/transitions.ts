@@ -49,6 +49,7 @@ export function changedJob(
       if (state !== "waiting" || job.wasDelivered) return null;
       return moved(job, "leased", 1, { deliveryId: delivery });
     case "finish":
+    case "complete_late":
     case "lose":
     case "pass":
     case "cancel":

@@ -459,8 +459,9 @@ export class WorkTable {
     if (isCancellation) totals.cancelled += count;
     if (kind === "supersede") totals.superseded += count;
     if (kind === "expire") totals.expired += count;
+    const isSuccess = kind === "finish" || kind === "complete" || kind === "complete_late";
     // A copied job was counted as finished when it was copied, but a late report may complete it.
-    if (state === "copied" && kind === "finish" && levelOf(context) >= JOB_RESULTS_LEVEL) {
+    if (state === "copied" && isSuccess && levelOf(context) >= JOB_RESULTS_LEVEL) {
       totals.uncompleted = Math.max(0, totals.uncompleted - count);
     }
     if (state === "copied") return;
@@ -468,7 +469,7 @@ export class WorkTable {
     if (kind === "lose" && levelOf(context) >= JOB_COUNTS_LEVEL) totals.lastLossMs = context.timeMs;
     const isUncompleted = isCancellation || kind === "expire" || kind === "copy";
     if (isUncompleted) totals.uncompleted += count;
-    if (isUncompleted || kind === "finish" || kind === "complete") this.finishedCount += count;
+    if (isUncompleted || isSuccess) this.finishedCount += count;
   }
 }
 

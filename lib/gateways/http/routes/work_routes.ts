@@ -112,7 +112,7 @@ async function reportOutcomes(
   const items = itemsOf(input);
   const deaths = new Map<string, JsonFields>();
   const results = await perWorker(items, async (worker, own) => {
-    let keepsResults = false;
+    const ignored = new Set<string>();
     const refusals = new Map<string, TrilogError>();
     for (const items of withinFrames(own.map((item) => withSentMessages(client, item)))) {
       const results = items.map((item) => {
@@ -137,7 +137,7 @@ async function reportOutcomes(
         };
       });
       const response = await sendWorkRequest(client, exchange, { worker, results });
-      ({ keepsResults } = response);
+      for (const delivery of response.lost) ignored.add(formatJobName(worker, delivery));
       for (const { sharePartition, offset, attempt } of response.dead ?? []) {
         const dead = items.filter(({ delivery }) =>
           delivery.sharePartition === sharePartition && delivery.offset === offset
@@ -149,12 +149,13 @@ async function reportOutcomes(
         refusals.set(formatJobName(worker, delivery), error);
       }
     }
-    return ({ delivery, result }) => {
-      const refusal = refusals.get(formatJobName(worker, delivery));
+    return ({ job, delivery, result }) => {
+      const name = formatJobName(worker, delivery);
+      const refusal = refusals.get(name);
       if (refusal !== undefined) return refusal;
-      const reason = keepsResults && result !== undefined &&
+      const reason = deaths.has(job) && result !== undefined &&
         exceededLimitOf(result, MAX_RESULT_BYTES);
-      if (!reason) return {};
+      if (!reason) return ignored.has(name) && !deaths.has(job) ? lostError("finish the job") : {};
       const message = `Cannot store the result of the job, which is now dead: ${reason}`;
       return new TrilogError("value_too_large", message);
     };
@@ -206,7 +207,8 @@ async function renew(
     const { lost, leaseMs } = await sendWorkRequest(client, exchange, { worker, leased, progress });
     leasesMs.push(leaseMs);
     const lostNames = new Set(lost.map((delivery) => formatJobName(worker, delivery)));
-    return ({ delivery }) => lostNames.has(formatJobName(worker, delivery)) ? lostError() : {};
+    return ({ delivery }) =>
+      lostNames.has(formatJobName(worker, delivery)) ? lostError("renew the lease of the job") : {};
   });
   const lease = leasesMs.length === 0 ? {} : { lease_seconds: Math.min(...leasesMs) / 1_000 };
   if (input.jobs === undefined) return singleResponse(results[0], lease);
@@ -251,10 +253,10 @@ function errorOf(error: OutcomeDetails["error"]): JobError | null {
   return reportedErrorOf({ message: message || "The worker gave no reason", stack });
 }
 
-function lostError(): TrilogError {
+function lostError(action: string): TrilogError {
   const reason = "the lease has expired, or the job has timed out or was cancelled. Stop " +
     "working on it, because another worker may have the job";
-  return new TrilogError("fenced", `Cannot renew the lease of the job: ${reason}`);
+  return new TrilogError("fenced", `Cannot ${action}: ${reason}`);
 }
 
 function fieldsOf(job: WorkJob, worker: string, group: string, retries: number): JsonFields {
