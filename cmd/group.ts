@@ -45,8 +45,10 @@ const set = defineCommand({
   details: "Settings that are not given keep their values. The limits apply to all workers\n" +
     "of the group together.\n" +
     "\n" +
-    "With --reset-omitted, the other settings return to their defaults, except for a\n" +
-    "pause, steps, history, outcomes, dead letters, --keep-results and --keep-dead.",
+    "A change lasts until the workers' code changes that setting, and is shown as an\n" +
+    "override meanwhile. With --reset-omitted, the other settings return to what that\n" +
+    "code declares, or else to their defaults. A pause stays, and so do an undeclared\n" +
+    "history, outcomes, dead letters, --keep-results and --keep-dead.",
   examples: [
     "trilog group set senders --topic mail --timeout 5m --rate 100/1s --concurrency 20",
     "trilog group set senders --rate unlimited --dead-letters dead --keep-dead 7d",

@@ -415,6 +415,13 @@ const JOB_METRICS = {
     "receiver",
     "kind",
   ),
+  trilog_jobs_override_info: gauge(
+    "1 for each setting that an operator has changed from what the group's code declares.",
+    "group",
+    "setting",
+    "value",
+    "declared",
+  ),
   trilog_jobs_paused: gauge("1 if the group is paused, else 0.", ...QUEUE),
   trilog_jobs_waiting_seconds: gauge(
     "Percentiles (50, 95, 99) of the time from ready to delivered, over the last 1,000 samples.",

@@ -28,6 +28,8 @@ export interface CoordinatorLeadership {
   /** The number of the coordinator partition. */
   readonly coordinatorPartition: number;
   readonly term: number;
+  /** Returns the feature level at which a command would be written now. */
+  readonly level: () => number;
   /** Returns whether this leadership has ended. */
   readonly isOver: () => boolean;
   /** Returns the log append time that an entry would get now. */

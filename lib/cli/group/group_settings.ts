@@ -54,23 +54,22 @@ export const setFlags = {
   keepResults: { type: "duration", help: "how long the results of jobs are stored; 0 stores none" },
   ordered: { type: "boolean", help: "run jobs with the same key one at a time, in order" },
   unordered: { type: "boolean", help: "run jobs regardless of their keys" },
-  steps: { type: "boolean", help: "let jobs store steps, wait, create children and send messages" },
-  noSteps: { type: "boolean", help: "switch steps off, which no unfinished job may have used" },
-  workflow: {
+  steps: {
     type: "boolean",
-    help: "use steps, hold the ids of unfinished jobs, and let reruns cancel dead originals",
+    help: "let the jobs of a group that is no queue store steps, wait and send messages",
   },
-  noWorkflow: { type: "boolean", help: "make a workflow an ordinary queue with steps" },
+  workflow: { type: "boolean", help: "the same as --steps" },
   outcomes: {
     type: "name",
-    help: "existing topic that gets a message when a job ends; it needs --steps",
+    help: "existing topic that gets a message when a job ends",
     completion: "topic",
   },
   clearOutcomes: { type: "boolean", help: "stop sending the outcomes of jobs to a topic" },
-  earlyDelivery: { type: "boolean", help: "start first attempts before their delivery is stored" },
-  noEarlyDelivery: { type: "boolean", help: "start every attempt after its delivery is stored" },
   ...featureFlags,
-  resetOmitted: { type: "boolean", help: "reset the settings that are not given and hold no data" },
+  resetOmitted: {
+    type: "boolean",
+    help: "return the settings that are not given to what the queue's code declares",
+  },
   ...queueFlags,
 } as const;
 
@@ -82,28 +81,30 @@ export function setGroup(
   const options = optionsOf(flags);
   requireNoFeatureConflict(flags);
   return withGroupClient(flags, group, async (client) => {
-    const { created, omitted } = await client.jobs(group).register(
+    const { created, omitted } = await client.jobs(group).override(
       { ...options, ...await featureOptionsOf(flags, client.jobs(group)) },
-      { ifMissing: false, defaultKeepResultsMs: 0, isByOperator: true },
-      (warning) => printError(output.terminal, `warning: ${warning}`),
+      { onWarning: (warning) => printError(output.terminal, `warning: ${warning}`) },
     );
-    const { topics, settings, isPaused } = await client.jobs(group).describe();
+    const { topics, settings, overrides, isPaused } = await client.jobs(group).describe();
     const source = topics.length === 0 ? "has no topics yet" : `consumes ${topics.join(", ")}`;
     const title = `${created ? "created" : "changed"} ${groupLabel(group, topics, "work group")}` +
       (queueKindOf(group, topics) === "queue" ? "" : `, which ${source}`);
-    const reset = flags.resetOmitted ? omitted : [];
+    const reset = flags.resetOmitted
+      ? omitted.map(({ setting, value }) => `${setting} ${value}`)
+      : [];
     const object = {
       group,
       created,
       topics,
       settings,
+      overrides,
       isPaused,
       ...flags.resetOmitted && { reset },
     };
     await printResult(output, object, [
       title,
       ...reset.map((text) => `reset: ${text}`),
-      ...settingsLines(group, topics, settings),
+      ...settingsLines(group, topics, settings, overrides),
     ]);
     if (flags.keepDead !== undefined && settings.deadLetters === null) {
       await output.terminal.flush();
@@ -135,13 +136,8 @@ function optionsOf(flags: SetFlags): JobGroupOptions {
   if (deadLetters !== undefined && clearDeadLetters) {
     throw conflict("--dead-letters", "--clear-dead-letters");
   }
-  const { steps, noSteps, outcomes, clearOutcomes } = flags;
-  if (steps && noSteps) throw conflict("--steps", "--no-steps");
-  const { workflow, noWorkflow } = flags;
-  if (workflow && noWorkflow) throw conflict("--workflow", "--no-workflow");
+  const { outcomes, clearOutcomes } = flags;
   if (outcomes !== undefined && clearOutcomes) throw conflict("--outcomes", "--clear-outcomes");
-  const { earlyDelivery, noEarlyDelivery } = flags;
-  if (earlyDelivery && noEarlyDelivery) throw conflict("--early-delivery", "--no-early-delivery");
   const [backoffMs, longestBackoffMs] = backoff === undefined ? [] : backoffOf(backoff);
   return {
     topics: flags.topic,
@@ -160,9 +156,7 @@ function optionsOf(flags: SetFlags): JobGroupOptions {
       : concurrencyOf("--concurrency", concurrency),
     keepDeadMs: flags.keepDead,
     keepResultsMs: flags.keepResults,
-    steps: steps || noSteps ? steps : undefined,
-    workflow: workflow || noWorkflow ? workflow : undefined,
+    steps: flags.steps || flags.workflow || undefined,
     outcomes: clearOutcomes ? null : outcomes,
-    earlyDelivery: earlyDelivery || noEarlyDelivery ? earlyDelivery : undefined,
   };
 }

@@ -13,6 +13,7 @@ import {
   type JobCounts,
   type LetterLag,
 } from "../../protocol/mod.ts";
+import { overridesOf, overrideText, type SettingOverride } from "../../protocol/jobs/overrides.ts";
 import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 import { right, tableLines } from "../../terminal/table.ts";
 import {
@@ -57,7 +58,7 @@ export function workLines(
   const topics = sharePartitions.map(({ topic }) => topic);
   return [
     `${groupLabel(group, topics, "work group")}: ${state}`,
-    ...settingsLines(group, topics, publicSettingsOf(settings)),
+    ...settingsLines(group, topics, publicSettingsOf(settings), overridesOf(settings)),
     ...counts === null ? [] : countLines(counts.counts, settings.steps),
     ...versions === null ? [] : versionLines(versions),
     ...sharePartitions.filter(({ isFull }) => isFull).map(({ topic, partition }) =>
@@ -75,7 +76,12 @@ export function jobCountFields(
   { settings }: DescribedWork,
   { counts, partitions }: GroupJobCounts,
 ) {
-  return { isPaused: settings.concurrency === 0, counts, partitionCounts: partitions };
+  return {
+    isPaused: settings.concurrency === 0,
+    overrides: overridesOf(settings),
+    counts,
+    partitionCounts: partitions,
+  };
 }
 
 /** Describes the settings of a group, and its limits if it has any. */
@@ -83,7 +89,9 @@ export function settingsLines(
   group: string,
   topics: readonly string[],
   settings: JobGroupSettings,
+  overrides: readonly SettingOverride[],
 ): string[] {
+  const kind = queueKindOf(group, topics) ?? "group";
   const { retries, backoffMs, longestBackoffMs, leaseMs, deadLetters, ordered } = settings;
   const { timeoutMs, rate, concurrency, keepDeadMs } = settings;
   const settingsText = [
@@ -95,9 +103,8 @@ export function settingsLines(
     ...settings.keepResultsMs > 0
       ? [`results kept for ${formatDuration(settings.keepResultsMs)}`]
       : [],
-    ...settings.steps ? [settings.workflow ? "a workflow" : "with steps"] : [],
+    ...settings.steps && kind === "group" ? ["with steps"] : [],
     ...settings.outcomes ? [`outcomes: ${settings.outcomes}`] : [],
-    ...settings.earlyDelivery ? ["early delivery"] : [],
   ].join(", ");
   const limits = [
     ...timeoutMs > 0 ? [`timeout ${formatDuration(timeoutMs)}`] : [],
@@ -107,11 +114,14 @@ export function settingsLines(
       ? []
       : [`dead-lettered jobs stay listed for ${formatDuration(keepDeadMs)}`],
   ];
-  const kind = queueKindOf(group, topics) ?? "group";
   return [
     settingsText,
     ...limits.length > 0 ? [`limits: ${limits.join(", ")}`] : [],
     ...featureLines(settings),
+    ...overrides.map((override) => `override: ${overrideText(override)}`),
+    ...overrides.length > 0
+      ? [`to end the overrides: trilog group set --reset-omitted ${argumentWord(group)}`]
+      : [],
     ...concurrency === 0
       ? [`the ${kind} is paused (trilog group resume ${argumentWord(group)})`]
       : [],

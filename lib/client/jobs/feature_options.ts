@@ -19,13 +19,14 @@ const LONGEST_WAIT_FACTOR = 10;
 export function featureUpdatesOf(
   group: string,
   { perKey, debounce, history }: JobGroupOptions,
+  keepsInputs: boolean,
 ): Pick<LimitsUpdate, typeof FEATURE_NAMES[number]> {
   return {
     perKey: perKey === undefined ? null : { value: perKey === null ? null : perKeyOf(perKey) },
     debounce: debounce === undefined
       ? null
       : { value: debounce === null ? null : debounceOf(debounce) },
-    history: history === undefined ? null : { value: historyOf(group, history) },
+    history: history === undefined ? null : { value: historyOf(group, history, keepsInputs) },
   };
 }
 
@@ -75,12 +76,16 @@ function debounceOf(options: DebounceOptions): DebounceSetting {
   return { quietMs, longestMs: integerOption("debounce.longestMs", longestMs, 0) };
 }
 
-function historyOf(group: string, history: HistoryOptions | boolean | null): HistorySetting | null {
+function historyOf(
+  group: string,
+  history: HistoryOptions | boolean | null,
+  keepsInputs: boolean,
+): HistorySetting | null {
   if (history === null || history === false) return null;
   const options = history === true ? {} : history;
   requireFields("history", options, ["topic", "logTopic", "inputs", "keepMs", "keepBytes"]);
   const { topic = defaultHistoryTopic(group), keepMs = null, keepBytes = null } = options;
-  const { logTopic = defaultLogTopic(topic), inputs = true } = options;
+  const { logTopic = defaultLogTopic(topic), inputs = keepsInputs } = options;
   requireFlag("history.inputs", inputs);
   return {
     topic: nameOption("history.topic", topic),

@@ -48,7 +48,7 @@ export interface HistoryOptions {
   readonly topic?: string | undefined;
   /** The topic of log lines. Defaults to `topic` and `.logs`. With null, no lines are stored. */
   readonly logTopic?: string | null | undefined;
-  /** Whether the inputs of jobs are kept. Defaults to true. */
+  /** Whether the inputs of jobs are kept. A history keeps its choice, and a new one has true. */
   readonly inputs?: boolean | undefined;
   /** The retention time of each topic. A new topic defaults to 7 days, and others keep theirs. */
   readonly keepMs?: number | null | undefined;

@@ -1,5 +1,6 @@
 /** This module declares the types with which applications inspect and manage jobs. */
 
+import type { SettingOverride } from "../../protocol/jobs/overrides.ts";
 import type { RecordHeader } from "../../protocol/batch/batch_writer.ts";
 import type {
   DebounceOptions,
@@ -230,7 +231,7 @@ export interface JobGroupSettings {
   readonly deadLetters: string | null;
   /** Whether jobs with the same key run one at a time, in order. */
   readonly ordered: boolean;
-  /** The time after which a running attempt fails, or 0 if there is no limit. */
+  /** The time after which a running attempt fails, or 0 for no limit. A new queue has an hour. */
   readonly timeoutMs: number;
   /** The rate limit of all workers together, or null if there is none. */
   readonly rate: JobRate | null;
@@ -238,22 +239,20 @@ export interface JobGroupSettings {
   readonly concurrency: number | null;
   /** How long a job stays listed after it died and was dead-lettered. Defaults to seven days. */
   readonly keepDeadMs: number;
-  /** How long the results of jobs are stored. With 0, which is the default of a group, none are. */
-  readonly keepResultsMs: number;
-  /** Whether jobs can store steps, wait, send messages, and be parents or children. It keeps results. */
-  readonly steps: boolean;
   /**
-   * It is true for the group of a workflow, and absent otherwise. It implies `steps`, holds the ids of
-   * unfinished jobs, and makes a rerun cancel its dead original.
+   * How long the results of jobs are stored. A new queue has an hour, and any other group has 0. With
+   * 0, no values are stored. A history needs at least ten minutes.
    */
+  readonly keepResultsMs: number;
+  /**
+   * Whether jobs can store steps, wait, send messages, and be parents or children. A queue or a
+   * subscription gets it whenever it is configured.
+   */
+  readonly steps: boolean;
+  /** Another name for `steps`. It is absent unless it is true. */
   readonly workflow?: boolean;
   /** The topic that receives a message for each job that ends, or null. It needs `steps`. */
   readonly outcomes: string | null;
-  /**
-   * Whether a job's first attempt starts before its delivery is stored. That saves about a
-   * millisecond, but new jobs wait for three seconds after a failover.
-   */
-  readonly earlyDelivery: boolean;
   /** The fairness and the limits for each key. It is absent if there are none. */
   readonly perKey?: PerKeySettings;
   /** The debouncing of jobs with the same key. It is absent if there is none. */
@@ -282,9 +281,10 @@ export type JobGroupOptions =
   & JobFeatureOptions
   & {
     /**
-     * If true, omitted settings return to their defaults, so that a rollback of the program restores
-     * its settings. A pause stays, and so do the settings that hold data: `steps`, `workflow`,
-     * `history`, `outcomes`, `deadLetters`, `keepResultsMs` and `keepDeadMs`.
+     * In `configure`, true returns the omitted settings to what the queue's code declares, which ends
+     * all overrides. In the declaration of a queue it defaults to true, so a setting that disappears
+     * from the code returns to its default. A pause always stays, and the settings that hold data
+     * never return to a default: `history`, `outcomes`, `deadLetters`, `keepResultsMs` and `keepDeadMs`.
      */
     readonly resetOmitted?: boolean | undefined;
     readonly topics?: readonly string[] | undefined;
@@ -326,6 +326,8 @@ export interface JobGroupSummary {
 export interface JobGroupDescription extends Omit<JobGroupSummary, "workers"> {
   /** The settings and limits. */
   readonly settings: JobGroupSettings;
+  /** The settings that differ from what the workers' code declares, because an operator has set them. */
+  readonly overrides: readonly SettingOverride[];
   /** The connected workers. */
   readonly workers: readonly JobWorker[];
 }

@@ -101,20 +101,14 @@ export class BaseQueue<
     this.name = nameOption("name", name);
     requireQueueOptions(given, [...PROGRAM_OPTIONS, ...VALUE_OPTION_NAMES, ...QUEUE_SETTINGS]);
     const options = this.options = withProgramDefaults(given);
-    const { input, output, invalidInputGraceMs, partitions = 1, ...others } = options;
+    const { input, output, invalidInputGraceMs, partitions, ...others } = options;
     const { exactIntegers, strictValues, version: _version, ...settings } = others;
     valueOptionsOf({ exactIntegers, strictValues });
     validDelayMs("option invalidInputGraceMs", invalidInputGraceMs);
     requireSchema("input", input);
     requireSchema("output", output);
-    integerOption("partitions", partitions, 1);
-    this.setup = new QueueSetup(
-      client,
-      name,
-      { resetOmitted: true, ...settings, steps: true, workflow: true },
-      partitions,
-      source,
-    );
+    integerOption("partitions", partitions ?? 1, 1);
+    this.setup = new QueueSetup(client, name, settings, partitions, source);
   }
 
   /** @internal */

@@ -9,22 +9,18 @@ import {
   holdsIds,
   type TopicMetadata,
   topicOptionsMethod,
-  type WorkDescription,
 } from "../../protocol/mod.ts";
 import { LINEARIZABLE_TIMEOUT_MS } from "../connection/metadata_cache.ts";
 import { limitedOf } from "../connection/request_limit.ts";
-import { FEATURE_NAMES } from "../jobs/feature_options.ts";
-import type { settingsRequestOf } from "../jobs/job_group_options.ts";
+import type { StoredGroup } from "../jobs/settings_change.ts";
 import { TopicAdmin } from "../topic_admin.ts";
 import type { QueueAccess } from "./queue_access.ts";
-
-type Limits = ReturnType<typeof settingsRequestOf>["limits"];
 
 /** What the managers know about a queue. */
 export interface TopicSurvey {
   /** The queue's topic, or null if it or one of its output topics is missing or unknown. */
   readonly topic: TopicMetadata | null;
-  /** Whether that topic holds the ids of unfinished jobs. It is asked only for a workflow. */
+  /** Whether that topic holds the ids of unfinished jobs. */
   readonly holdsIds: boolean;
 }
 
@@ -36,7 +32,6 @@ export async function surveyTopics(
   client: QueueAccess,
   topic: string,
   outputs: readonly string[],
-  isWorkflow: boolean,
 ): Promise<TopicSurvey> {
   const ignore = ignoreBecause("the next request that needs it reports the failure", null);
   // The first lookup is sent during the handshake, unless it names a topic of the application.
@@ -46,9 +41,7 @@ export async function surveyTopics(
   const request = { consistency: "linearizable" } as const;
   const [topics, options] = await Promise.all([
     new TopicAdmin(limited).findAll([topic, ...outputs]).catch(ignore),
-    isWorkflow
-      ? limited.managers.request(topicOptionsMethod, request, LINEARIZABLE_TIMEOUT_MS).catch(ignore)
-      : null,
+    limited.managers.request(topicOptionsMethod, request, LINEARIZABLE_TIMEOUT_MS).catch(ignore),
   ]);
   return {
     topic: topics?.find(({ name }) => name === topic) ?? null,
@@ -56,20 +49,15 @@ export async function surveyTopics(
   };
 }
 
-/**
- * Returns whether configuring an existing group would change nothing and refuse nothing. A feature
- * that the group already has is one that the cluster supports.
- */
+/** Returns whether a group exists, and a request that creates it if it is missing would change nothing. */
 export function isConfigured(
-  { lanes, settings }: Pick<WorkDescription, "lanes" | "settings">,
+  { lanes, settings }: StoredGroup,
   { topic, holdsIds }: TopicSurvey,
-  limits: Limits,
 ): boolean {
-  if (topic === null) return false;
+  if (topic === null || settings === null) return false;
   const read = new Set(
     lanes.filter((lane) => lane.topic === topic.name).map((lane) => lane.partition),
   );
   return topic.partitions.every(({ partition }) => read.has(partition)) &&
-    FEATURE_NAMES.every((name) => !limits[name]?.value || Boolean(settings[name])) &&
-    (!limits.workflow || (Boolean(settings.workflow) && holdsIds));
+    (holdsIds || !settings.steps);
 }

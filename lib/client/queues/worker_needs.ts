@@ -28,9 +28,7 @@ export function workerNeeds(
     grant("consume", topic),
     ...[...outputs, ...historyTopics].map((name) => grant("produce", name)),
   ];
-  const more = limits.steps
-    ? `. Messages and children need more (see ${STEP_PERMISSIONS_PAGE})`
-    : "";
   return "An administrator provides all that this worker needs with these commands, some of which " +
-    `may have been run already: \`${commands.join("; ")}\`${more}`;
+    `may have been run already: \`${commands.join("; ")}\`. Messages and children need ` +
+    `more (see ${STEP_PERMISSIONS_PAGE})`;
 }

@@ -7,6 +7,7 @@
 import type { Clock } from "../../base/time/clock.ts";
 import { MetricCollector, type MetricWith } from "../../base/metric_catalog.ts";
 import type { MetricFamily } from "../../base/metrics.ts";
+import { overridesOf } from "../../protocol/jobs/overrides.ts";
 import type { LetterLag } from "../../protocol/jobs/dead_letters.ts";
 import type { GroupJobCounts, JobCounts } from "../../protocol/jobs/work.ts";
 import type { SharePartition, WorkGroup } from "./table/work_group.ts";
@@ -146,7 +147,7 @@ export class JobMetrics {
       }
     }
     const exported = new Set(queues.map(({ labels: [group] }) => group));
-    for (const { group } of groups) if (exported.has(group.name)) addOutputs(collector, group);
+    for (const { group } of groups) if (exported.has(group.name)) addSettings(collector, group);
     return collector.families();
   }
 
@@ -244,10 +245,13 @@ function keyHeldSeconds(
   return Math.round(highest(own, (one) => logTimeMs - throttlingOf(one).stuckSinceMs)) / 1_000;
 }
 
-function addOutputs(collector: MetricCollector, { name, settings }: WorkGroup): void {
+function addSettings(collector: MetricCollector, { name, settings }: WorkGroup): void {
   const { deadLetters, outcomes } = settings;
   if (deadLetters) collector.add("trilog_jobs_output_info", [name, deadLetters, "dead_letters"], 1);
   if (outcomes) collector.add("trilog_jobs_output_info", [name, outcomes, "outcomes"], 1);
+  for (const { setting, value, declared } of overridesOf(settings)) {
+    collector.add("trilog_jobs_override_info", [name, setting, value, declared], 1);
+  }
 }
 
 function highest<Item>(items: readonly Item[], valueOf: (item: Item) => number): number {

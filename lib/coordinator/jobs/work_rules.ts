@@ -31,6 +31,7 @@ export const DEFAULT_WORK_SETTINGS: WorkSettings = {
   isOrderImplied: false,
   history: null,
   workflow: false,
+  declared: null,
 };
 
 /** Returns the current settings, overridden by those that a worker has specified. */

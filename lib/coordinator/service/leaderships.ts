@@ -137,6 +137,7 @@ export class Leaderships {
       leaderLimits: undefined,
       coordinatorPartition: coordinatorPartition.partition,
       term,
+      level: () => replica.level,
       isOver: () => !coordinatorPartition.leadsIn(term),
       logTimeMs: () => replica.logTimeMs(),
       time: replica.time,

@@ -20,7 +20,14 @@ import {
 import { obstacleField } from "./job_versions.ts";
 import { method, partitionFields, readMethod, type RequestOf } from "../method.ts";
 import { PRIORITIES, settingsUpdate } from "./work.ts";
-import { debounceSetting, historySetting, perKeySetting } from "./work_features.ts";
+import {
+  debounceUpdate,
+  historyUpdate,
+  limitFields,
+  perKeyUpdate,
+  type SettingValues,
+} from "./setting_values.ts";
+import { mapValues } from "./declared_settings.ts";
 import { DEFAULT_LIMITS } from "../../base/server_limits.ts";
 import { COORDINATOR_CHANGE } from "../../base/requests/effects.ts";
 
@@ -175,27 +182,18 @@ export const changeJobsMethod = method(
   },
 );
 
-/** Replaces a setting as a whole. A `value` of null removes it. */
-function replacement<T>(setting: t.Codec<T>): t.Codec<{ readonly value: T | null } | null> {
-  return t.nullable(t.record<{ value: T | null }>({ value: t.nullable(setting) }));
-}
-
 /** The limits to change. A null field leaves its limit unchanged. */
 const limitsUpdate = t.record({
-  timeoutMs: t.nullable(t.whole),
-  /** A `limit` of 0 removes the rate limit. */
-  rate: t.nullable(t.record({ limit: t.whole, periodMs: t.whole })),
-  /** A `limit` of null removes the concurrency limit, and 0 pauses the group. */
-  concurrency: t.nullable(t.record({ limit: t.nullable(t.whole) })),
-  keepDeadMs: t.nullable(t.whole),
+  ...limitFields,
   keepResultsMs: t.since(JOB_RESULTS_LEVEL, t.nullable(t.whole), null),
   steps: t.since(JOB_STEPS_LEVEL, t.nullable(t.flag), null),
   /** The topic of outcomes. An empty string removes it. */
   outcomes: t.since(JOB_STEPS_LEVEL, t.nullable(t.label), null),
+  /** The library of 0.10.0 sends this. It has no effect. */
   earlyDelivery: t.since(EARLY_DELIVERY_LEVEL, t.nullable(t.flag), null),
-  perKey: t.since(PER_KEY_LEVEL, replacement(perKeySetting), null),
-  debounce: t.since(DEBOUNCE_LEVEL, replacement(debounceSetting), null),
-  history: t.since(JOB_HISTORY_LEVEL, replacement(historySetting), null),
+  perKey: t.since(PER_KEY_LEVEL, perKeyUpdate, null),
+  debounce: t.since(DEBOUNCE_LEVEL, debounceUpdate, null),
+  history: t.since(JOB_HISTORY_LEVEL, historyUpdate, null),
   workflow: t.since(WORKFLOWS_LEVEL, t.nullable(t.flag), null),
 });
 export type LimitsUpdate = t.Decoded<typeof limitsUpdate>;
@@ -227,12 +225,35 @@ export const configureWorkMethod = method(
     limits: limitsUpdate,
     /** Whether an existing group keeps its settings. It still gains the topics. */
     ifMissing: t.since(JOB_RESULTS_LEVEL, t.flag, false),
-    /** The `keepResultsMs` of a group that has never had one. */
+    /**
+     * The `keepResultsMs` of a group that has never had one. Only a program's declaration of a queue
+     * has one, so it also tells such a request from an operator's.
+     */
     defaultKeepResultsMs: t.since(JOB_RESULTS_LEVEL, t.whole, 0),
   },
   {},
 );
 export type ConfigureRequest = RequestOf<typeof configureWorkMethod>;
+type Update = Pick<ConfigureRequest, "settings" | "limits">;
+
+export function valuesOfUpdate({ settings, limits }: Update): SettingValues {
+  const values = { ...settings, ...limits };
+  return mapValues((name) => values[name]);
+}
+
+/** Returns the request that gives the settings these values instead of its own. */
+export function withValues<Request extends Update>(
+  request: Request,
+  values: SettingValues,
+): Request {
+  const { retries, backoffMs, longestBackoffMs, leaseMs, deadLetters, ordered, ...limits } = values;
+  const attempts = { retries, backoffMs, longestBackoffMs, leaseMs, deadLetters, ordered };
+  return {
+    ...request,
+    settings: { ...request.settings, ...attempts },
+    limits: { ...request.limits, ...limits },
+  };
+}
 
 /** Pauses or resumes an existing group. */
 export const pauseWorkMethod = method(

@@ -13,6 +13,7 @@ import {
   MAX_KEY_RATE_PERIOD_MS,
   MIN_HISTORY_RESULTS_MS,
   topicsOfHistory,
+  withoutRetention,
 } from "../../../protocol/jobs/work_features.ts";
 import { joined, sentence, type Text } from "../../../base/text/sentence.ts";
 import { groupNoun, THIS_GROUP, topicNoun } from "../../../protocol/nouns.ts";
@@ -33,7 +34,7 @@ export function withFeatures(
     ...perKey && { perKey: perKey.value },
     ...debounce && { debounce: debounce.value },
     ...debounce && update.ordered === null && impliedOrder(settings, debounce.value !== null),
-    ...history && { history: history.value },
+    ...history && { history: withoutRetention(history.value) },
     ...history?.value && { keepResultsMs: settings.keepResultsMs ?? HISTORY_RESULTS_MS },
   };
 }

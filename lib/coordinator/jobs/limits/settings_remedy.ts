@@ -14,7 +14,6 @@ type Removal = (settings: WorkSettings) => Partial<WorkSettings>;
 
 /** The effects of the flags of `trilog group set`. An earlier flag is avoided in favour of a later one. */
 const REMOVALS: Readonly<Record<string, Removal>> = {
-  "--no-steps": () => ({ steps: false, outcomes: null }),
   "--clear-history": () => ({ history: null }),
   "--backoff 1s..10m": () => ({ backoffMs: 1_000, longestBackoffMs: 600_000 }),
   "--unordered": () => ({ ordered: false }),

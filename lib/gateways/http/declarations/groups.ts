@@ -93,7 +93,7 @@ const history = object("History", {
     nullable(topicName),
     "The topic of log lines, or null to store none. The default is `TOPIC.logs`.",
   ),
-  inputs: optional(flag, "Whether the inputs of jobs are kept. The default is true."),
+  inputs: optional(flag, "Whether the inputs of jobs are kept. A new history has true."),
   keep_seconds: optional(
     nullable(seconds(1)),
     "The retention time of both topics, or null if they have no common one. A new topic has 7 days.",
@@ -111,26 +111,25 @@ const settings = {
   lease_seconds: required(seconds(1_000, MAX_DELAY_MS), "How long a silent worker keeps its jobs."),
   dead_letters: required(nullable(topicName), "The topic that gets copies of dead jobs, if any."),
   ordered: required(flag, "Whether jobs with the same key run one at a time, in order."),
-  timeout_seconds: required(delay, "How long an attempt may run. 0 means no limit."),
+  timeout_seconds: required(
+    delay,
+    "How long an attempt may run. 0 means no limit. A new queue has an hour.",
+  ),
   rate: required(nullable(rate), "The rate limit of all workers together, if any."),
   concurrency: required(nullable(whole), "The maximum number of running jobs, if any. 0 pauses."),
   keep_dead_seconds: required(delay, "How long a dead-lettered job stays listed."),
   keep_results_seconds: required(delay, "How long the results of jobs are stored. 0 stores none."),
   steps: required(
     flag,
-    "Whether jobs can store steps, wait, send messages, and be parents or children.",
+    "Whether jobs can store steps, wait, send messages, and be parents or children. Every queue has them.",
   ),
   workflow: required(
     flag,
-    "Whether the group is a workflow. That implies `steps`.",
+    "Another name for `steps`.",
   ),
   outcomes: required(
     nullable(topicName),
     "The topic that gets a message for each job that ends, if any.",
-  ),
-  early_delivery: required(
-    flag,
-    "Whether a first attempt may start before its delivery is stored. HTTP workers always wait.",
   ),
   per_key: required(
     nullable(perKey),
@@ -143,10 +142,16 @@ const settings = {
   history: required(
     nullable(history),
     "Where finished jobs are kept, if anywhere. Missing topics are created. Omitted fields return " +
-      "to their defaults, except for the retention of existing topics.",
+      "to their defaults, except for `inputs` and the retention of existing topics.",
   ),
 };
 const groupSettings = record("GroupSettings", settings);
+
+const override = record("SettingOverride", {
+  setting: required(text, "The setting in words, such as `rate`."),
+  value: required(text, "The value that applies, such as `10/1s`."),
+  declared: required(text, "The value that the workers' code declares, or its default."),
+});
 
 const worker = record("GroupWorker", {
   worker: required(text, "The random id of the worker."),
@@ -166,6 +171,10 @@ const summary = {
 
 export const groupDetails = {
   ...summary,
+  overrides: required(
+    list(override),
+    "The settings that an operator has changed from the declaration.",
+  ),
   settings: required(groupSettings, "The settings, in the form that PUT takes."),
   workers: required(list(worker), "The connected workers."),
 };
@@ -316,16 +325,21 @@ export const GROUP_ROUTES = {
       topics: optional(list(topicName, limits.memberTopics, 0), "The topics to add to the group."),
       start,
       ...allOptional(settings),
+      declaration: optional(
+        flag,
+        "Send true from a starting worker. A setting then changes only if it differs from the last " +
+          "declaration, so an operator's changes last, and one that has disappeared returns to its default.",
+      ),
       reset_omitted: optional(
         flag,
-        "If true, omitted settings return to their defaults, and with `workflow` the timeout to an " +
-          "hour. A pause stays, and so do `steps`, " +
-          "`workflow`, `history`, `outcomes`, `dead_letters`, `keep_results_seconds` and `keep_dead_seconds`.",
+        "If true, omitted settings return to the last declaration, or else to their defaults. A pause " +
+          "stays, and so do an undeclared `history`, `outcomes`, `dead_letters`, `keep_results_seconds` " +
+          "and `keep_dead_seconds`. In a declaration, false keeps the settings that have disappeared.",
       ),
       if_missing: optional(flag, "If true, the settings of an existing group do not change."),
       default_keep_results_seconds: optional(
         delay,
-        "The `keep_results_seconds` of a group for which it has never been set.",
+        "The `keep_results_seconds` of a group for which it has never been set. It implies `declaration`.",
       ),
     },
     answers: {

@@ -65,15 +65,21 @@ export function groupHandlers(client: ApiClient): Handlers<typeof GROUP_ROUTES> 
     async "PUT /groups/{group}"(exchange, input) {
       const jobs = jobsOf(exchange, input.group);
       const warnings: Text[] = [];
-      const { created, omitted } = await jobs.register(optionsOf(input), {
-        ifMissing: input.if_missing ?? false,
-        defaultKeepResultsMs: optionalMs(input.default_keep_results_seconds) ?? 0,
-      }, (warning) => warnings.push(warning));
+      const isDeclaration = input.declaration ?? Boolean(input.default_keep_results_seconds);
+      const { created, omitted } = await jobs[isDeclaration ? "declare" : "override"](
+        optionsOf(input),
+        {
+          ifMissing: input.if_missing,
+          defaultKeepResultsMs: optionalMs(input.default_keep_results_seconds),
+          onWarning: (warning) => warnings.push(warning),
+        },
+      );
       const description = groupFields(await jobs.describe());
       return success({
         created,
         ...description,
-        ...omitted.length > 0 && { omitted_settings: omitted },
+        ...omitted.length > 0 &&
+          { omitted_settings: omitted.map(({ setting, value }) => `${setting} ${value}`) },
         ...await warningsFor(client, exchange)(warnings),
       });
     },
@@ -194,7 +200,6 @@ function optionsOf(input: Input<"PUT /groups/{group}">): JobGroupOptions {
     steps: input.steps,
     workflow: input.workflow,
     outcomes: input.outcomes,
-    earlyDelivery: input.early_delivery,
     perKey: perKey && { ...perKey, rate: rateOf(perKey.rate) },
     debounce: debounce && {
       quietMs: millisecondsOf(debounce.quiet_seconds),

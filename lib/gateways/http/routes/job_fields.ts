@@ -47,7 +47,7 @@ export function countFields(counts: JobCounts): ValueOf<typeof jobCounts> {
 }
 
 export function groupFields(description: JobGroupDescription): ValuesOf<typeof groupDetails> {
-  const { group, topics, isPaused, counts, settings, workers } = description;
+  const { group, topics, isPaused, counts, settings, overrides, workers } = description;
   const { rate, perKey = null, debounce = null, history = null } = settings;
   return {
     group,
@@ -67,9 +67,8 @@ export function groupFields(description: JobGroupDescription): ValuesOf<typeof g
       keep_dead_seconds: settings.keepDeadMs / 1_000,
       keep_results_seconds: settings.keepResultsMs / 1_000,
       steps: settings.steps,
-      workflow: settings.workflow ?? false,
+      workflow: settings.steps,
       outcomes: settings.outcomes,
-      early_delivery: settings.earlyDelivery,
       per_key: perKey && { ...perKey, rate: rateFields(perKey.rate) },
       debounce: debounce &&
         { quiet_seconds: debounce.quietMs / 1_000, longest_seconds: debounce.longestMs / 1_000 },
@@ -81,6 +80,7 @@ export function groupFields(description: JobGroupDescription): ValuesOf<typeof g
         keep_bytes: history.keepBytes,
       },
     },
+    overrides,
     workers: workers.map(({ worker, client, host, jobs, oldestMs, lastHeardMs }) => ({
       worker,
       client,

@@ -34,6 +34,10 @@ export const JOB_FINDINGS = {
     label: "paused",
     threshold: MAX_WAIT_SECONDS,
   },
+  settings_overridden: {
+    level: "warning",
+    meaning: "An operator has changed a setting of a queue from what its code declares.",
+  },
   jobs_behind: {
     level: "busy",
     meaning: `A job has been ready for ${BACKLOG_SECONDS} s although its queue has workers, ` +

@@ -6,6 +6,7 @@
 import { counted, groupedNumber, roundedDuration } from "../../../base/text/units.ts";
 import { visible } from "../../../base/text/visible.ts";
 import { JOB_STATES } from "../../../protocol/jobs/jobs.ts";
+import { overrideText } from "../../../protocol/jobs/overrides.ts";
 import { sqsGroupOf } from "../../../protocol/sqs/sqs.ts";
 import { eventOfGroup } from "../../../protocol/groups/subscriptions.ts";
 import type { FindingDefinition } from "../../../consensus/diagnosis/definition.ts";
@@ -66,6 +67,7 @@ export function explainJobs(evidence: Evidence, scope: JobScope = {}): Finding[]
   const ofGroups = [
     ...recentEvictions(evidence, scope).map((report) => evictedResults(report, evidence, command)),
     ...stepFindings(evidence, scope, command),
+    ...overrideFindings(evidence, scope, command),
     ...(evidence.jobs?.histories ?? []).filter(coversGroup(evidence, scope))
       .flatMap((report) =>
         explainHistory(
@@ -91,6 +93,20 @@ export function explainJobs(evidence: Evidence, scope: JobScope = {}): Finding[]
 export function explainDeadRecords(evidence: Evidence): Finding[] {
   return stepFindings(evidence, {}, (args) => clientCommand(evidence.status, args))
     .filter(({ code }) => code === "dead_records_large");
+}
+
+function overrideFindings(evidence: Evidence, scope: JobScope, command: CommandLine): Finding[] {
+  const reports = (evidence.jobs?.overrides ?? []).filter(coversGroup(evidence, scope));
+  return [...Map.groupBy(reports, ({ group }) => group)].map(([group, overrides]) => ({
+    ...codeAndLevel("settings_overridden"),
+    subject: group,
+    text: `${termsOfGroup({ group }, evidence).leading} has settings that differ from its code`,
+    fact: overrides.map(overrideText).join(", "),
+    ageMs: ageOf(overrides[0].server, evidence),
+    advice:
+      "Each lasts until the code changes that setting. To return to the code's settings now, run",
+    command: command(`group set --reset-omitted ${argumentWord(group)}`),
+  }));
 }
 
 function stepFindings(evidence: Evidence, scope: JobScope, command: CommandLine): Finding[] {

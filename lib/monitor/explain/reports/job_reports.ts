@@ -4,6 +4,7 @@
  */
 
 import { labelOf, type MetricFamily } from "../../../base/metrics.ts";
+import type { SettingOverride } from "../../../protocol/jobs/overrides.ts";
 import { type HistoryReport, historyReportsIn } from "./history_reports.ts";
 import { type StepReport, stepReportsIn } from "./step_reports.ts";
 
@@ -129,6 +130,11 @@ export interface OutputReport {
   readonly kind: string;
 }
 
+export interface OverrideReport extends SettingOverride {
+  readonly server: string;
+  readonly group: string;
+}
+
 export interface JobReports {
   readonly queues: readonly QueueReport[];
   readonly unclaimed: readonly UnclaimedReport[];
@@ -139,6 +145,7 @@ export interface JobReports {
   readonly steps: readonly StepReport[];
   readonly histories: readonly HistoryReport[];
   readonly outputs: readonly OutputReport[];
+  readonly overrides: readonly OverrideReport[];
 }
 
 /** Returns the reports in the metrics of one server. */
@@ -171,6 +178,13 @@ export function jobReportsIn(server: string, families: readonly MetricFamily[]):
       group: labelOf(labels, "group"),
       topic: labelOf(labels, "receiver"),
       kind: labelOf(labels, "kind"),
+    })),
+    overrides: samples("_override_info").map(({ labels }) => ({
+      server,
+      group: labelOf(labels, "group"),
+      setting: labelOf(labels, "setting"),
+      value: labelOf(labels, "value"),
+      declared: labelOf(labels, "declared"),
     })),
     unclaimed: samples("_without_group").map(({ labels, value: messages }) => ({
       server,
@@ -251,8 +265,11 @@ export function allJobReports(contacts: Iterable<{ readonly jobs?: JobReports }>
   const queues = reports.flatMap(({ queues }) => queues)
     .sort((left, right) => left.workers - right.workers);
   const byName = new Map(queues.map((queue) => [`${queue.group} ${queue.topic}`, queue]));
+  const overrides = reports.flatMap(({ overrides }) => overrides ?? []);
+  const bySetting = new Map(overrides.map((one) => [`${one.group} ${one.setting}`, one]));
   return {
     queues: [...byName.keys()].sort().map((name) => byName.get(name)!),
+    overrides: [...bySetting.values()],
     outputs: reports.flatMap(({ outputs }) => outputs ?? []),
     unclaimed: reports.flatMap(({ unclaimed }) => unclaimed),
     retention: reports.flatMap(({ retention }) => retention),

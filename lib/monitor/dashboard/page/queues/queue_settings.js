@@ -63,10 +63,27 @@ function rowsOf(settings, isPaused) {
     ],
     ["Results are kept", settings.keep_results_seconds ? `for ${time("keep_results")}` : "no"],
     ...historyRows(settings),
-    ["Steps", settings.workflow ? "yes, as a workflow" : settings.steps ? "yes" : "no"],
+    ["Steps", settings.steps ? "yes" : "no"],
     ["Topic of outcomes", topicLink(settings.outcomes)],
-    ["Early delivery", settings.early_delivery ? "yes" : "no"],
   ];
+}
+
+function Overrides({ group, overrides }) {
+  if (overrides.length === 0) return null;
+  return html`
+    <h3>Overrides</h3>
+    <p class="small">An operator has changed these settings. Each lasts until the code changes it.</p>
+    <dl class="queue-settings overrides">${overrides.map(({ setting, value, declared }) =>
+      html`
+        <div key=${setting}>
+          <dt class="small soft">${setting}</dt>
+          <dd>${value} <span class="soft">(the code has ${declared})</span></dd>
+        </div>
+      `
+    )}</dl>
+    <p class="small">To return to the code's settings: <${ClientCommand}
+      words=${`group set --reset-omitted ${argumentWord(group)}`} /></p>
+  `;
 }
 
 export function QueueSettings({ queue, queues, actions }) {
@@ -87,6 +104,7 @@ export function QueueSettings({ queue, queues, actions }) {
     <p class="small">To change them: <${ClientCommand} words=${`group set ${
       argumentWord(group)
     } --timeout 5m`} /></p>
+    <${Overrides} group=${group} overrides=${answer.overrides ?? []} />
     ${actions.ownTopics !== null && html`<p class="row buttons"><button type="button"
       onClick=${() =>
       actions.open(
