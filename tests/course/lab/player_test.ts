@@ -99,8 +99,8 @@ Deno.test("a lesson pauses after each chapter, and runs its faulty core beside t
   assertEquals(mistakes, [null, "counts-old-terms"]);
   player.playing = true;
   player.speed = 100;
-  while (player.playing) await player.frame(100);
-  assertEquals(player.track.session.chapter, 1);
+  for (let frame = 0; player.playing && frame < 100; frame += 1) await player.frame(100);
+  assertEquals([player.playing, player.track.session.chapter], [false, 1]);
   const [first, second] = player.tracks;
   assertEquals(first.session.nowMs, second.session.nowMs);
 });

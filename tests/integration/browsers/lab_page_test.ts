@@ -107,7 +107,7 @@ Deno.test({
         { colorScheme: "dark", width: 380 },
       ] as const;
       for (const look of looks) {
-        await using page = await open("lesson=election&at=2000", look);
+        await using page = await open("lesson=election&at=1800", look);
         await page.focus(".node.leader");
         await page.keyboard.press("Enter");
         await page.waitForSelector(".inspector .buttons");

@@ -3,6 +3,7 @@
  * The lab's own cluster has one Raft group and no random faults, and runs slowly enough to watch.
  */
 
+import { SERVED_LEVEL } from "../../../base/levels.ts";
 import { limits } from "../../../base/limits.ts";
 import { Prng } from "../../../base/prng.ts";
 import { BankMachine } from "../../../apps/bank/machine.ts";
@@ -74,7 +75,8 @@ export function newSimulation(plan: RunPlan, scheduler: Scheduler): LabSimulatio
   cluster.network.peersNoticeExits = false;
   const operator = new Operator(cluster);
   const run = async () => {
-    cluster.bootstrap();
+    // An entry that raises the level would make every log differ from those in the Raft paper.
+    cluster.bootstrap({ level: SERVED_LEVEL });
     operator.start();
     await scheduler.runUntil(Infinity);
   };

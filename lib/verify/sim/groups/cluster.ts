@@ -7,6 +7,7 @@ import type { Index, MembershipTarget, ReplicaId } from "../../../consensus/raft
 import type { Prng } from "../../../base/prng.ts";
 import type { Replica } from "../../../consensus/multiraft/replica.ts";
 import { TrilogError } from "../../../base/errors.ts";
+import type { HasFeatureLevel } from "../../../base/levels.ts";
 import { equalBytes } from "../../../base/encoding/bytes.ts";
 import type { Packable } from "../../../base/encoding/msgpack.ts";
 import { SimNetwork } from "../network/network.ts";
@@ -43,10 +44,13 @@ export class Cluster extends World<SimNode> implements ClusterContext, ClusterAc
     return this.nodes;
   }
 
-  /** Starts all nodes, with every node as an initial member of every group. */
-  bootstrap(): void {
+  /**
+   * Starts all nodes, with every node as an initial member of every group. Without a `level`, the
+   * first leader raises its group, as on a real server.
+   */
+  bootstrap(born: HasFeatureLevel = {}): void {
     const { nodes } = this;
-    const first = { ...NO_MEMBERS, ...membersOf(nodes, nodes.map(({ id }) => id)) };
+    const first = { ...NO_MEMBERS, ...membersOf(nodes, nodes.map(({ id }) => id)), ...born };
     for (const node of nodes) node.start(first);
   }
 
