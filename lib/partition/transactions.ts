@@ -252,11 +252,7 @@ export class Transactions {
   }
 }
 
-/**
- * Throws `producer_fenced` if `epoch` is lower than the producer's current epoch. In the error
- * text, which is part of the state machine's behaviour, "goes on" means that an epoch is the
- * current one.
- */
+/** Throws `producer_fenced` if `epoch` is lower than the producer's current epoch. */
 export function requireCurrentEpoch(producerId: number, epoch: number, current: number): void {
   if (epoch >= current) return;
   throw refusal("transaction_epoch_ended", { producer: producerId, epoch, current });

@@ -17,7 +17,7 @@ import { BatchBuilder } from "../../lib/protocol/batch/batch_writer.ts";
 import { heldMemory } from "../support/memory.ts";
 import { rejectsWith } from "../support/refusals.ts";
 import { codeOf, TARGET, TestBrokers } from "./cluster.ts";
-import { batchOf, sentBy } from "../partition/support.ts";
+import { batchOf, batchOfBytes, sentBy } from "../partition/support.ts";
 
 /** A fetch that waits this long has missed the event that should have ended its wait. */
 const LONG_MS = 30_000;
@@ -76,7 +76,7 @@ Deno.test("duplicates get the original response, and sequence gaps and corrupt b
   const broken = batchOf(1);
   broken[broken.length - 1] ^= 1;
   assertEquals(await codeOf(cluster.produce("b1", broken)), "invalid_batch");
-  const large = new Uint8Array(limits.batchBytes + 1);
+  const large = batchOfBytes(limits.batchBytes + 1);
   assertEquals(await codeOf(cluster.produce("b1", large)), "message_too_large");
   assertEquals((await cluster.messages("b1")).length, 6);
 });
@@ -92,18 +92,6 @@ Deno.test("with acks=leader the leader responds before the batch is durable or h
   disk.full = false;
   await cluster.level(50, "b1");
   assertEquals(await codeOf(ask(sentBy(7, 0))), "invalid_argument");
-});
-
-Deno.test("a leader deletes the offsets of groups that the managers deleted", async () => {
-  await using cluster = await TestBrokers.hosting(1);
-  await claim(cluster, "gone", 3);
-  await claim(cluster, "made-again", 8);
-  await claim(cluster, "kept", 4);
-  cluster.managers.deletedGroups.set("gone", 7).set("made-again", 7);
-  const left =
-    () => [...cluster.partition("b1")!.machine.unmigratedOffsetTables?.groups.generations() ?? []];
-  await cluster.until("the offsets are gone", () => left().length === 2);
-  assertEquals(left(), [["made-again", 8], ["kept", 4]]);
 });
 
 Deno.test("attack: a claim with a generation too high to delete fences a group permanently", async () => {
@@ -238,20 +226,21 @@ Deno.test("the earliest offset, the latest offset and the offset for a timestamp
 });
 
 Deno.test("attack 9: nonexistent groups, generations and HTTP consumers do not fill a partition", async () => {
-  await using cluster = await TestBrokers.hosting(1);
-  cluster.managers.nextGeneration = 100;
+  await using cluster = await TestBrokers.start(1);
+  cluster.managers.groups = ["real"];
+  await cluster.host("b1");
   cluster.managers.registeredConsumers = 10;
-  await claim(cluster, "real", 99);
+  await claim(cluster, "real", 5);
   await claim(cluster, "fenced-off", 2 ** 40);
   assertEquals(await codeOf(claim(cluster, "real", Number.MAX_SAFE_INTEGER)), "invalid_argument");
   for (const consumer of [3, 11, Number.MAX_SAFE_INTEGER]) {
     await cluster.call("b1", dequeueMethod, { ...TARGET, consumer, requestId: "r", sequence: 0 });
   }
-  const { machine } = cluster.partition("b1")!;
-  const groups = () => [...machine.unmigratedOffsetTables?.groups.generations() ?? []];
-  const consumers = () => [...machine.unmigratedOffsetTables?.consumers.ids() ?? []];
+  const stored = () => [...cluster.get("b1").broker["coordinators"].offsets.storedOffsets()];
+  const groups = () => stored().flatMap(({ groups }) => [...groups]);
+  const consumers = () => stored().flatMap(({ consumers }) => [...consumers]);
   await cluster.until("the inventions are gone", () => groups().length + consumers().length === 2);
-  assertEquals([groups(), consumers()], [[["real", 99]], [3]]);
+  assertEquals([groups(), consumers()], [[["real", 5]], [3]]);
   assertEquals((await claim(cluster, "fenced-off", 98)).offset, null);
 });
 

@@ -21,7 +21,6 @@ import {
   COORDINATOR_PARTITIONS,
   COORDINATOR_TOPIC,
   createCoordinatorTopicMethod,
-  deletedGroupsMethod,
   exportGroupsMethod,
   fetchMethod,
   type FetchRequest,
@@ -163,12 +162,9 @@ export class FakeManagers {
   createsCoordinators = true;
   users: readonly UserRecord[] = [];
   usersVersion = 1;
-  nextGeneration = Infinity;
   registeredConsumers = Infinity;
   /** The consumer groups that the coordinators take over from the managers. */
   groups: readonly string[] = [];
-  /** The deleted consumer groups, each with the generation below which its claims are stale. */
-  readonly deletedGroups = new Map<string, number>();
 
   constructor(environment: Environment) {
     const identity = { replicaId: "m1", clusterId: CLUSTER, startCounter: 2 ** 20 };
@@ -196,13 +192,6 @@ export class FakeManagers {
     });
     this.serve(unknownConsumersMethod, ({ consumers }) => ({
       consumers: consumers.filter((id) => id >= this.registeredConsumers),
-    }));
-    this.serve(deletedGroupsMethod, ({ groups }) => ({
-      neverIssued: groups.filter(({ generation }) => generation >= this.nextGeneration),
-      groups: groups.flatMap(({ group, generation }) => {
-        const below = this.deletedGroups.get(group) ?? 0;
-        return generation < below ? [{ group, below }] : [];
-      }),
     }));
     this.serve(exportGroupsMethod, ({ coordinatorPartition }) => ({
       generation: 100,

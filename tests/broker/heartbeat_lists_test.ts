@@ -69,6 +69,7 @@ Deno.test("partial lists leave the other replicas as they were reported", () => 
     hosted: [hosted("c")],
     updates: { number: 2, after: 1, gone: [], noLongerLed: ["b"] },
   });
-  const all = lists.complete({ led: [], hosted: [], isPartial: true });
+  lists.resendAll();
+  const all = lists.next({ led: [], hosted: [], isPartial: true });
   assertEquals([all.led, all.hosted.length], [[a], 3]);
 });

@@ -30,7 +30,7 @@ class RangeWorld extends PartitionWorld {
   logBytes = 0;
   sentBytes = 0;
 
-  constructor(private readonly isOlderBroker = false) {
+  constructor() {
     super();
     this.applier.level = 3;
   }
@@ -61,9 +61,6 @@ class RangeWorld extends PartitionWorld {
       clock: systemClock,
       offset: () => Promise.resolve(this.partition.startOffset),
       partitionRequest: async (_topic, _partition, method, request) => {
-        if (method !== fetchMethod && this.isOlderBroker) {
-          throw new TrilogError("unknown_method", "Cannot call: test");
-        }
         const response = method === fetchMethod
           ? await this.fetch(request.offset, request.maxBytes)
           : await fetchRanges(this.partition, request, systemClock);
@@ -95,7 +92,7 @@ function textAt(cache: MessageCache, offset: number): string | null {
 Deno.test("a read of ranges tells messages from deleted, absent and unread offsets", async () => {
   for (let seed = 1; seed <= 30; seed += 1) {
     const random = new Prng(seed);
-    const world = new RangeWorld(seed % 3 === 0);
+    const world = new RangeWorld();
     for (let batch = 0; batch < 20; batch += 1) {
       const count = random.pick([1, 1, 5, 60]);
       if (random.chance(0.2)) world.sendAborted(count);
@@ -150,13 +147,11 @@ Deno.test("a large message is read with a plain fetch, between the others", asyn
 });
 
 Deno.test("a message that the leader cannot read yet is not taken for absent", async () => {
-  for (const isOlderBroker of [false, true]) {
-    const world = new RangeWorld(isOlderBroker);
-    for (const count of [2, 2]) world.send(count);
-    await rejectsWith("unavailable", () => world.read([{ from: 4, to: 5 }]));
-    world.writtenTo = 2;
-    await rejectsWith("unavailable", () => world.read([{ from: 3, to: 4 }]));
-  }
+  const world = new RangeWorld();
+  for (const count of [2, 2]) world.send(count);
+  await rejectsWith("unavailable", () => world.read([{ from: 4, to: 5 }]));
+  world.writtenTo = 2;
+  await rejectsWith("unavailable", () => world.read([{ from: 3, to: 4 }]));
 });
 
 Deno.test("a broker refuses ranges that are empty, unsorted or too many", async () => {

@@ -119,11 +119,11 @@ Deno.test("a batch of a replaced producer is refused with the current epoch", as
   const cluster = new Cluster();
   const { participant } = cluster.partition;
   await participant.close([{ ...cluster.ended(P, false), producerEpoch: 1 }]);
-  await rejectsWith("producer_fenced", () => cluster.send("late", P), "epoch 1 goes on");
+  await rejectsWith("producer_fenced", () => cluster.send("late", P), "fenced by epoch 1");
   assertEquals(cluster.asked, []);
   // The same holds if only the coordinator knows the new epoch so far.
   cluster.outcome = { ...cluster.ended(P + 1, false), producerEpoch: 1 };
-  await rejectsWith("producer_fenced", () => cluster.send("late", P + 1), "epoch 1 goes on");
+  await rejectsWith("producer_fenced", () => cluster.send("late", P + 1), "fenced by epoch 1");
 });
 
 Deno.test("a batch that arrives after its transaction has ended does not open a transaction", async () => {

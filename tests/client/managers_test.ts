@@ -25,8 +25,10 @@ const late = new TrilogError("deadline_exceeded", "Cannot call it: no answer in 
 const hangs: Behaviour = () => new Promise(() => {});
 const refuses: Behaviour = () =>
   Promise.reject(new TrilogError("unavailable", "Cannot reach m: connection refused"));
-const failsWith = (code: ErrorCode, text: string): Behaviour => () =>
-  Promise.reject(errorFromWire([code, `Cannot do it: ${text}`, errorCodes[code].retryable, null]));
+const failsWith = (code: ErrorCode, text: string, subcode?: string): Behaviour => () =>
+  Promise.reject(
+    errorFromWire([code, `Cannot do it: ${text}`, errorCodes[code].retryable, null], subcode),
+  );
 
 /** Managers at the given addresses on virtual time. */
 class World {
@@ -98,7 +100,7 @@ Deno.test("a last attempt that is cut short does not hide the manager's earlier 
   const world: World = new World({
     "m1:1": () => {
       asked += 1;
-      if (asked === 1) return failsWith("unavailable", state)();
+      if (asked === 1) return failsWith("unavailable", state, "missing_quorum")();
       return new Promise((_, reject) => world.clock.after(1_000, () => reject(late)));
     },
   });

@@ -4,13 +4,13 @@ import { assertEquals } from "@std/assert";
 import { type ErrorCode, errorCodes, errorFromWire, TrilogError } from "../../lib/base/errors.ts";
 import { PartitionErrors } from "../../lib/client/connection/partition_errors.ts";
 
-function response(code: ErrorCode, state: string): TrilogError {
+function response(code: ErrorCode, state: string, subcode?: string): TrilogError {
   return errorFromWire([
     code,
     `Cannot produce to logs/0: ${state}`,
     errorCodes[code].retryable,
     null,
-  ]);
+  ], subcode);
 }
 const refused = new TrilogError("unavailable", "Cannot reach b2:1: connection refused");
 const b = (number: number) => ({ address: `b${number}:1`, name: `b${number}` });
@@ -32,7 +32,7 @@ Deno.test("an error names the unresponsive brokers together with another broker'
 Deno.test("a broker's error that names the missing brokers is used unchanged", () => {
   const troubles = new PartitionErrors(() => true);
   const state = "logs/0 has no majority: b2 and b3 not heard for 14 s";
-  troubles.record("p/1/0", "logs/0", b(1), response("not_leader", state));
+  troubles.record("p/1/0", "logs/0", b(1), response("not_leader", state, "missing_quorum"));
   const error = troubles.record("p/1/0", "logs/0", b(2), refused);
   assertEquals(error.message, `Cannot use logs/0: ${state}`);
 });

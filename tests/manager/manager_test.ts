@@ -283,7 +283,7 @@ Deno.test("attack 10: partitions beyond the cluster's limit are refused, and a b
   const changes = managers.call(heartbeatBrokerMethod, heartbeatRequest("b1", latest));
   for (const name of ["first", "second"]) await managers.createTopic(name);
   assertEquals((await managers.clock.settle(changes)).assignments!.changedTopics, [
-    "one5",
+    "small",
     "first",
   ]);
 });

@@ -23,11 +23,9 @@ Deno.test("each limit is drawn as a whole number, both lowered and at its real v
 });
 
 Deno.test("every mark is reached by exactly one branch", () => {
-  const files = [
-    ...[...QUEUE_FOLDERS, "server/compat"].flatMap((
-      folder,
-    ) => [...walkSync(join(import.meta.dirname!, "../../../../lib", folder), { exts: [".ts"] })]),
-  ];
+  const files = QUEUE_FOLDERS.flatMap((
+    folder,
+  ) => [...walkSync(join(import.meta.dirname!, "../../../../lib", folder), { exts: [".ts"] })]);
   const used = files.flatMap(({ path }) =>
     [...Deno.readTextFileSync(path).matchAll(/\?\.reach\(\s*"(\w+)"/g)].map(([, mark]) => mark)
   );
