@@ -5,7 +5,6 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { utf8 } from "../../lib/base/encoding/bytes.ts";
-import { TrilogError } from "../../lib/base/errors.ts";
 import { Prng } from "../../lib/base/prng.ts";
 import { systemClock } from "../../lib/base/time/system_clock.ts";
 import { recordsOf, validateStored } from "../../lib/protocol/batch/batch_reader.ts";
