@@ -9,6 +9,6 @@ Deno.test("generated releases repeat no effect, and hold the jobs that they do n
   const count = sweepSize({ sample: 40, full: FULL_COUNTS.typescript });
   const { problems, traits } = await sweepHistories(inTypeScript, 1, count);
   assertEquals(problems, []);
-  const { stopped: _isRare, ...usual } = traits;
+  const { heldUnversioned: _isRare, ...usual } = traits;
   assertEquals(Object.keys(usual).filter((trait) => usual[trait] === 0), []);
 });

@@ -3,7 +3,9 @@
 import { assert, assertEquals } from "@std/assert";
 import { IS_FULL_SWEEP, sweepSize } from "../../runner/sweeps.ts";
 import { scenario } from "../jobs/results/scenario.ts";
+import { addWithoutVersion } from "./earlier_release.ts";
 import { Interpreter, TOPIC } from "./generated/interpreter.ts";
+import { RETRIES } from "./generated/judge.ts";
 import { MemoryJob } from "./generated/memory_job.ts";
 import { mistakesOf } from "./generated/mistakes.ts";
 import { flattened, generateProgram, isRace } from "./generated/programs.ts";
@@ -14,19 +16,11 @@ Deno.test("a sample of generated handlers does the same wherever it is interrupt
   assertEquals((await judgeCases(inTypeScript, sampleOfCases(150))).problems, []);
 });
 
-Deno.test("a sample of generated workflows does the same wherever it is interrupted", async () => {
-  assertEquals((await judgeCases(inTypeScript, sampleOfCases(100, true))).problems, []);
-});
-
-Deno.test("a workflow that has passed a failure and a hung step can wait", async () => {
-  assertEquals((await sweep(inTypeScript, 3_770, 1, 1, true)).problems, []);
+Deno.test("a handler that has passed a failure and a hung step can wait", async () => {
+  assertEquals((await sweep(inTypeScript, 3_770, 1)).problems, []);
 });
 
 if (IS_FULL_SWEEP) {
-  Deno.test("5,000 generated workflows do the same wherever they are interrupted", async () => {
-    assertEquals((await sweep(inTypeScript, 1, 5_000, 1, true)).problems, []);
-  });
-
   Deno.test("5,000 generated handlers do the same wherever they are interrupted", async () => {
     assertEquals((await sweep(inTypeScript, 1, 5_000)).problems, []);
   });
@@ -47,22 +41,25 @@ Deno.test("generated handlers do with a real coordinator what they do with the r
   const expected = await Promise.all(programs.map((program) => new MemoryJob(program, null).run()));
   await scenario(async ({ client, wait }) => {
     await client.createTopic(TOPIC);
-    const [queue, parts] = ["q", "parts"].map((name) => client.queue(name, { steps: true }));
+    const [queue, parts] = ["q", "parts"].map((name) =>
+      client.queue(name, { retries: RETRIES, backoffMs: 1 })
+    );
     const around = {
       clock: client.clock,
       child: (input) => parts.child(input),
       signal: (job, name) => queue.job(job.address).signal(name, "yes"),
     };
     const interpreters = programs.map((program) => new Interpreter(program, null, around));
+    const jobs = await addWithoutVersion(client, queue, programs.map((_, at) => at));
     const workers = [
       queue.process((job) => interpreters[job.data].handle(job), { concurrency: 100 }),
       parts.process((job) => job.data),
     ];
-    const results = await Promise.all(programs.map(async (_, at) => {
-      const job = await queue.add(at);
+    const results = await Promise.all(jobs.map(async (job) => {
       for (;; await wait(200)) {
         const { state } = await job.status();
-        if (state === "done" || state === "dead") return await job.result();
+        if (state === "done") return await job.result();
+        if (state === "dead") return null;
         if (state === "suspended") await job.signal("late", "yes").catch(() => {});
       }
     }));

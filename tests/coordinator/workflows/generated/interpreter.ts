@@ -115,12 +115,12 @@ export class Interpreter {
     return isDue ? job[trouble]({ in: CHOSEN_DELAY_MS }) : null;
   }
 
-  private troubleStep(name: string, isCombined: boolean, isDoomed: boolean): void {
+  private troubleStep(name: string, isDoomed: boolean): void {
     const { trouble } = this.program;
     if (trouble === "cancel") this.reach(trouble, `in ${name}`);
     if (isDoomed) return;
     if (this.siblings.includes(name)) {
-      this.reactions.push(isCombined ? "rejected" : "rejected in a function");
+      this.reactions.push("rejected");
       throw new Rejected("for good");
     }
     if (trouble === "permanent" && this.running.size > 0 && this.reach(trouble, `in ${name}`)) {
@@ -176,22 +176,18 @@ export class Interpreter {
   }
 
   /** A step that is a whole branch goes to `Promise.race` itself, as it does in applications. */
-  private branches(job, { kind, parts }, round: string): Promise<unknown>[] {
+  private branches(job, { parts }, round: string): Promise<unknown>[] {
     return parts.map((part) =>
       part.wrapper
         ? WRAPPERS[part.wrapper](this.step(job, part, round))
         : part.kind === "step"
-        ? this.step(job, part, round, kind !== "later")
+        ? this.step(job, part, round)
         : this.run(job, part, round)
     );
   }
 
   /** Throws an error again unless a step of `body` has declined. */
   private catch(thrown: unknown, body: Part, round: string): void {
-    if (!this.program.isWorkflow) {
-      if (thrown instanceof Injected || thrown instanceof Rejected) throw thrown;
-      return;
-    }
     if (/^in \S+( inner| book)?$/.test(thrown.message)) this.reactions.push("saw");
     if (!(thrown instanceof StepError) || thrown.message !== "declined") throw thrown;
     const seen = `${thrown.name} ${thrown.mayHaveSucceeded}`;
@@ -228,8 +224,6 @@ export class Interpreter {
         if (!value) await job.step(`${name} undo`, () => this.reactions.push("compensated"));
         return [name, value];
       }
-      case "limit":
-        return [name, await this.limit(() => this.step(job, first, round))];
       case "try":
       case "compensate":
         try {
@@ -312,7 +306,7 @@ export class Interpreter {
     }
   }
 
-  private step(job, part, round: string, isCombined = false): Promise<unknown> {
+  private step(job, part, round: string): Promise<unknown> {
     const name = part.id + round;
     if (name === this.removed) return Promise.resolve([name]);
     this.hasCalledStep = true;
@@ -333,10 +327,10 @@ export class Interpreter {
       this.running.delete(name);
       if (part.ending === "declines") {
         this.declines[name] = (this.declines[name] ?? 0) + 1;
-        if (this.program.isWorkflow) this.reach("stop", `in ${name}`);
+        this.reach("stop", `in ${name}`);
         throw new (part.isPermanent ? PermanentError : Error)("declined");
       }
-      this.troubleStep(name, isCombined, part.isDoomed);
+      this.troubleStep(name, part.isDoomed);
       const requeued = this.requeue(job, `in ${name}`);
       if (requeued) return void await requeued;
       const value = this.ended(name, [name, part.send !== null]);

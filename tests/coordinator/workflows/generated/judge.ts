@@ -20,7 +20,7 @@ export interface Interruption {
 }
 
 export interface Outcome {
-  readonly state: "done" | "dead" | "cancelled" | "suspended" | "running";
+  readonly state: "done" | "dead" | "held" | "cancelled" | "suspended" | "running";
   readonly result: unknown;
   readonly error: string | null;
   /** The values of the steps and cursors, null for each wait that has ended, or `FAILED`. */
@@ -33,7 +33,7 @@ export interface Outcome {
   readonly repeated: string[];
   /**
    * What the handler has done after a refused call (`caught`, or even `refunded`), after a
-   * cancellation (`started` a step), or after a sibling's failure (`rejected` its job). A workflow's
+   * cancellation (`started` a step), or after a sibling's failure (`rejected` its job). The
    * handler `saw` an error that a retry would have cured, or a step `overtook` its compensation, or the
    * handler `compensated` for a step that a timer had beaten. After a rollback, the job has `written`
    * to its record.
@@ -99,7 +99,7 @@ class Expectation {
 
   private valueOf(part: Part, round: string): unknown {
     const name = part.id + round;
-    const inner = (one: Part) => this.of(one, round, isParallel(part) || part.kind === "limit");
+    const inner = (one: Part) => this.of(one, round, isParallel(part));
     switch (part.kind) {
       case "step":
         if (part.ending === "declines") throw new Declined([name]);
@@ -178,7 +178,7 @@ class Expectation {
   private store({ steps }: Declined): void {
     const stored = steps.filter((step) => this.outcome.steps[step] === FAILED);
     const isPartial = this.outcome.state === "dead" && stored.length > 0;
-    for (const step of !this.program.isWorkflow ? [] : isPartial ? stored : steps) {
+    for (const step of isPartial ? stored : steps) {
       this.steps[step] = FAILED;
     }
   }
@@ -254,7 +254,7 @@ function problemOfLines(
   return mayRepeat || lines.length === expected.length ? null : `it has repeated some of ${lines}`;
 }
 
-/** Returns what is wrong with the tries of a workflow's steps, or with the errors that it has caught. */
+/** Returns what is wrong with the tries of the steps, or with the errors that it has caught. */
 function problemOfFailures(
   { body }: Program,
   interruption: Interruption | null,
@@ -307,29 +307,24 @@ export function problemOf(
   const kind = interruption?.kind;
   if (kind === "rollback") {
     if (reactions.includes("written")) return "the job goes on without its failed step";
-    return state === "dead" ? null : `the job is ${state} without its failed step`;
+    return state === "held" ? null : `the job is ${state} without its failed step`;
   }
   const warning = warnings.find((line) => line.includes("has gone on without calling"));
   if (warning !== undefined) return `an unchanged handler gets the warning: ${warning}`;
   if (state === "cancelled") return reactions.includes("started") ? "a step starts too late" : null;
-  const failure = program.isWorkflow ? problemOfFailures(program, interruption, outcome) : null;
+  const failure = problemOfFailures(program, interruption, outcome);
   if (failure !== null) return failure;
   // A handler that throws before it has gone on from a failure makes its job dead.
   const hasUnstored = Object.keys(outcome.caught ?? {}).some((name) => !(name in outcome.steps));
   if (state === "dead" && error === interruption?.point && hasUnstored) {
     return error.startsWith("in ") && !error.includes(" page ") ? `it dies ${error}` : null;
   }
-  // JavaScript does not show whether an async function has caught the error of a plain queue's step.
-  const hasWarned = !program.isWorkflow &&
-    warnings.some((line) => line.includes("has ignored the PermanentError"));
-  if (
-    reactions.includes("rejected") || (reactions.includes("rejected in a function") && !hasWarned)
-  ) {
+  if (reactions.includes("rejected")) {
     return state === "dead" && error === "for good" ? null : "a PermanentError is hidden";
   }
   // The loser of a race may end after its job, or its exception may be ignored.
-  // A workflow may give the step up, and a sibling's retry prevails over a release.
-  const hasRivals = program.isWorkflow && Object.keys(outcome.declines ?? {}).length > 0 &&
+  // A run may give the step up, and a sibling's retry prevails over a release.
+  const hasRivals = Object.keys(outcome.declines ?? {}).length > 0 &&
     flattened(program.body).some(isParallel);
   const mustDelay = (kind === "retry" || kind === "release") && !hasRivals &&
     Object.keys(winners).length === 0;

@@ -1,4 +1,7 @@
-/** This module runs one job of a generated program on virtual time, with the library's own classes. */
+/**
+ * One job of a generated program runs on virtual time, with the library's own classes. It has
+ * version 0, whose rules also allow nested steps and cursors outside steps.
+ */
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { sleep } from "../../../../lib/base/time/clock.ts";
@@ -14,8 +17,6 @@ import { MemoryRecord } from "./memory_record.ts";
 import type { Program } from "./programs.ts";
 import { TurnClock } from "./turn_clock.ts";
 
-/** The classes of this build. A test passes those of a release instead. */
-export const LIBRARY = { Job, JobSteps, runnerOf };
 const MAX_DELIVERIES = 50;
 const LATENCY_MS = 1;
 const FENCED = { status: "fenced", value: null, attempt: 0, error: null };
@@ -50,9 +51,9 @@ export class MemoryJob {
     });
   }
 
-  /** Runs the job until it ends or nothing wakes it, or else until it is first suspended. */
-  async run({ library = LIBRARY, isUntilSuspended = false } = {}): Promise<Outcome> {
-    const delivering = this.deliverAll(library, isUntilSuspended);
+  /** Runs the job until it ends, is held, or nothing wakes it. */
+  async run(): Promise<Outcome> {
+    const delivering = this.deliverAll();
     await Promise.race([this.clock.run(), delivering.then(() => new Promise(() => {}))]);
     const { steps, messages } = this.record;
     const { winners, repeated, reactions, declines, caught } = this.interpreter;
@@ -71,30 +72,31 @@ export class MemoryJob {
     };
   }
 
-  private async deliverAll(library, isUntilSuspended: boolean): Promise<void> {
+  private async deliverAll(): Promise<void> {
     const { clock, record } = this;
     for (let count = 0; count < MAX_DELIVERIES; count += 1) {
       const dueMs = this.ending?.state === "suspended" ? record.wake(clock.wallMs()) : 0;
       if (dueMs === null) return;
       await sleep(clock, Math.max(0, dueMs - clock.wallMs()) + 5 * LATENCY_MS);
       this.ending = { state: "running", result: null, error: null };
-      const { outcome, value, error, delayMs, job } = await withoutContext(() =>
-        this.deliver(library)
+      const { outcome, value, error, delayMs, isMismatch, job } = await withoutContext(() =>
+        this.deliver()
       );
       const ending = { result: JSON.parse(value ?? "null"), error: error?.message ?? null };
       if (outcome === "cancel") return void (this.ending = { state: "cancelled", ...ending });
+      if (isMismatch) return void (this.ending = { state: "held", ...ending });
       if (delayMs) this.delays.push(`${outcome} ${delayMs}`);
       if (outcome === "done") record.send(job.steps.messages);
       if (outcome === "retry") this.attempt += 1;
       const isDead = outcome === "reject" || this.attempt > RETRIES + 1;
       const state = isDead ? "dead" : { done: "done", suspend: "suspended" }[outcome] ?? "running";
       this.ending = { state, ...ending };
-      if (isDead || state === "done" || (state === "suspended" && isUntilSuspended)) return;
+      if (isDead || state === "done") return;
     }
   }
 
   /** Runs the handler once, and resolves with the worker's report. */
-  private deliver({ Job, JobSteps, runnerOf }) {
+  private deliver() {
     const { promise, resolve } = Promise.withResolvers();
     const end = (report) => {
       const isCutOff = report.outcome !== "suspend" && job.steps.mayHaveUnstoredEffects;
@@ -126,14 +128,13 @@ export class MemoryJob {
       interruptedAfter: this.record.interruptedAfter,
       store: (call) => this.store(job, call, end),
       warn: (line) => this.warnings.push(line),
-      // Release 0.5.0 reads this function instead of the job.
-      endReason: () => job.endReason,
+      versioned: { version: 0, needsVersion: false, restarts: 0, openWaits: this.record.openWaits },
+      workerVersion: 1,
     }, this.record.delivered);
-    runnerOf({ workflow: this.program.isWorkflow }, (view) => this.interpreter.handle(view))(job)
+    runnerOf({}, (view) => this.interpreter.handle(view))(job)
       .then(
         (result) => job.reportMovedOn(result),
-        (error) =>
-          job[error instanceof PermanentError ? "reject" : "retry"]({ error: error.message }),
+        (error) => job[error instanceof PermanentError ? "reject" : "retry"]({ error }),
       );
     return promise;
   }

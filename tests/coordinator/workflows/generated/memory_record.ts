@@ -42,6 +42,11 @@ export class MemoryRecord {
     return Object.values(this.entries).some(({ isOpen }) => isOpen);
   }
 
+  get openWaits(): { name: string; kind: string }[] {
+    return Object.entries(this.entries).filter(([, { isOpen }]) => isOpen)
+      .map(([name, { kind }]) => ({ name, kind }));
+  }
+
   get failedSteps(): string[] {
     return Object.keys(this.entries).filter((name) => this.entries[name].error);
   }

@@ -1,13 +1,11 @@
 /** This module finds in a program the mistakes that docs/jobs/step-details.md lists. */
 
-import { flattened, isParallel, isRace, isWait, type Part, partsOf } from "./programs.ts";
+import { flattened, isParallel, isRace, type Part, partsOf } from "./programs.ts";
 
 export const MISTAKES = {
   refused: "a call that the library refuses",
   sendInCursorLoop: "job.send between two saves",
   sendBehindLimiter: "job.send behind a limiter, beside other steps",
-  limiterBesideWait: "a limiter around a step, beside a wait",
-  limiterInRace: "a limiter around a step, in a race",
 } as const;
 export type Mistake = keyof typeof MISTAKES;
 
@@ -15,19 +13,15 @@ function has(part: Part, matches: (part: Part) => boolean): boolean {
   return flattened(part).some(matches);
 }
 
-function isLimit({ kind }: Part): boolean {
-  return kind === "limit";
-}
-
 function sendsBehindLimiter(part: Part): boolean {
   return (part.kind === "send" || part.kind === "step" && part.send === "job") &&
     part.detour !== null;
 }
 
-function hasPair(parts: Part[], first, second, { isOrdered = false } = {}): boolean {
+function hasInOrder(parts: Part[], first, second): boolean {
   return parts.some((one, at) =>
     has(one, first) &&
-    parts.some((other, to) => (isOrdered ? to > at : to !== at) && has(other, second))
+    parts.some((other, to) => to > at && has(other, second))
   );
 }
 
@@ -39,9 +33,7 @@ function mistakesAt(part: Part): Mistake[] {
     sendInCursorLoop: part.kind === "cursor" && part.send === "job",
     // The losers of a race are still running when the next part begins.
     sendBehindLimiter: isParallel(part) && has(part, sendsBehindLimiter) ||
-      hasPair(rounds, isRace, sendsBehindLimiter, { isOrdered: true }),
-    limiterBesideWait: isParallel(part) && hasPair(parts, isLimit, isWait),
-    limiterInRace: isRace(part) && has(part, isLimit),
+      hasInOrder(rounds, isRace, sendsBehindLimiter),
   };
   return (Object.keys(found) as Mistake[]).filter((mistake) => found[mistake]);
 }

@@ -31,7 +31,7 @@ export interface StepFields {
   ending: "returns" | "declines" | "hangs";
   /** Whether it declines with a `PermanentError`, which its handler catches. */
   isPermanent?: boolean;
-  /** The option of a workflow's step that declines. */
+  /** The option of a step that declines. */
   retries?: number;
   /** Whether it runs in parallel with a step that declines, so that one compensation covers both. */
   isDoomed?: boolean;
@@ -40,7 +40,7 @@ export interface StepFields {
   hasInnerStep: boolean;
   /** The wait whose signal the function sends. */
   answers: string | null;
-  /** The loop that the function runs, which is how a workflow with a version uses a cursor. */
+  /** The loop that the function runs, which is how a job with a version uses a cursor. */
   cursor?: Part;
 }
 
@@ -57,22 +57,22 @@ type Fields =
   | { kind: "waived" }
   /** A step that hangs, in a race with a timer. It is the last thing that its handler does. */
   | { kind: "timeout" }
-  /** A workflow's step that a timer beats, after which the handler would compensate for it. */
+  /** A step that a timer beats, after which the handler would compensate for it. */
   | { kind: "beaten"; parts: Part[] }
   /** A call that the library must refuse, inside a `try` whose `catch` would make a refund. */
   | { kind: "refused"; call: typeof REFUSED_CALLS[number] }
   | { kind: "loop"; times: number; parts: Part[] }
   /**
    * Python runs `group` in a `TaskGroup`. A step that is named after the winner follows a `race` and
-   * an `any`. A `try` has a body and a recovery. `limit` calls its part behind the limiter.
+   * an `any`. A `try` has a body and a recovery.
    * `later` starts all its steps, and then awaits one after the other.
    */
   | {
-    kind: "sequence" | "all" | "group" | "race" | "any" | "try" | "limit" | "later";
+    kind: "sequence" | "all" | "group" | "race" | "any" | "try" | "later";
     parts: Part[];
   }
   /**
-   * Only workflows have these. `compensate` is a `try` that throws the error again, and `finally` has
+   * `compensate` is a `try` that throws the error again, and `finally` has
    * a body and a step. `settled` runs steps in parallel, and catches the failure of each.
    */
   | { kind: "compensate" | "finally" | "settled"; parts: Part[] };
@@ -95,7 +95,6 @@ export interface Program {
   readonly usesThreads: boolean;
   /** Whether it logs a line before and after each of its simple parts. */
   readonly hasLogs: boolean;
-  readonly isWorkflow: boolean;
   readonly trouble: typeof TROUBLES[number];
 }
 
@@ -136,21 +135,16 @@ class Author {
   private count = 0;
   private hasRace = false;
 
-  /** With `isReleased`, the program uses only what worked in release 0.5.0. */
-  constructor(
-    private readonly random: Prng,
-    private readonly isReleased: boolean,
-    private readonly isWorkflow: boolean,
-  ) {}
+  constructor(private readonly random: Prng) {}
 
   program(): Part {
     const { random } = this;
     const top = { depth: 0, mayWait: true, isParallel: false, isInRace: false };
     const parts = this.several(random.pick([1, 2, 2]), top);
-    if (!this.isReleased && random.chance(0.03)) {
+    if (random.chance(0.03)) {
       parts.push(this.part({ kind: "refused", call: random.pick(REFUSED_CALLS) }));
-    } else if (!this.isReleased && random.chance(0.05)) parts.push(this.part({ kind: "timeout" }));
-    else if (this.isWorkflow && random.chance(0.1)) parts.push(this.failing({ ...top, depth: 1 }));
+    } else if (random.chance(0.05)) parts.push(this.part({ kind: "timeout" }));
+    else if (random.chance(0.1)) parts.push(this.failing({ ...top, depth: 1 }));
     else if (random.chance(0.3)) parts.push(this.wait());
     return this.part({ kind: "sequence", parts });
   }
@@ -166,25 +160,27 @@ class Author {
   private any(place: Place): Part {
     const { random } = this;
     if (random.chance([0.6, 0.2, 0.1][place.depth] ?? 0)) return this.compound(place);
-    if (place.isInRace) return random.chance(CARELESS / 4) ? this.limit(place) : this.step(place);
+    if (place.isInRace) {
+      return random.chance(CARELESS / 4) ? this.briefStep(place) : this.step(place);
+    }
     const choice = random.pick(["step", "step", "step", "send", "cursor", "wait", "wait"]);
     if (choice === "wait" && place.mayWait) return this.wait();
     if (choice === "send") return this.part({ kind: "send", detour: this.detourOfJobSend(place) });
     if (choice !== "cursor") return this.step(place);
-    const send = this.isReleased ? null : random.chance(3 * CARELESS) ? "job" : "save";
+    const send = random.chance(3 * CARELESS) ? "job" : "save";
     return this.part({
       kind: "cursor",
       pages: random.between(1, 2),
       ms: random.pick([0, 30]),
       send,
-      rests: !this.isReleased && place.mayWait && random.chance(0.4),
+      rests: place.mayWait && random.chance(0.4),
     });
   }
 
   private compound(outer: Place): Part {
     const { random } = this;
     const place = { ...outer, depth: outer.depth + 1 };
-    if (this.isWorkflow && !place.isInRace && random.chance(0.45)) return this.handling(place);
+    if (!place.isInRace && random.chance(0.45)) return this.handling(place);
     const kind = random.pick(
       place.isInRace ? ["sequence", "sequence", "all", "race"] as const : [
         "sequence",
@@ -223,24 +219,19 @@ class Author {
         const parts = [1, 2].map(() => this.step({ ...place, isParallel: true }));
         return this.part({ kind, parts });
       }
-      case "try": {
-        if (this.isWorkflow) return this.handling(place);
-        const declined = this.declined(place, random.chance(0.5));
-        const body = [this.any(place), ...random.chance(0.6) ? [declined] : []];
-        const parts = [this.part({ kind: "sequence", parts: body }), this.step(place)];
-        return this.part({ kind, parts });
-      }
+      case "try":
+        return this.handling(place);
       case "ask":
         return place.mayWait ? this.ask({ ...place, isParallel: true }) : this.step(place);
       case "batch": {
         if (outer.isParallel && !random.chance(5 * CARELESS)) return this.step(place);
-        const parts = [1, 2].map(() => this.limit({ ...place, isParallel: true }));
+        const parts = [1, 2].map(() => this.briefStep({ ...place, isParallel: true }));
         return this.part({ kind: "all", parts });
       }
     }
   }
 
-  /** A part of a workflow that deals with failed steps, and then returns. */
+  /** A part that deals with failed steps, and then returns. */
   private handling(place: Place): Part {
     const { random } = this;
     const kind = random.pick(["try", "try", "try", "try", "finally", "settled", "beaten"] as const);
@@ -266,7 +257,7 @@ class Author {
     return this.part({ kind: "sequence", parts: [first, ...rest] });
   }
 
-  /** A part of a workflow that throws a `StepError`. */
+  /** A part that throws a `StepError`. */
   private failing(outer: Place): Part {
     const { random } = this;
     const place = { ...outer, depth: outer.depth + 1 };
@@ -315,7 +306,7 @@ class Author {
     const parts = this.several(2, place);
     const hasOnlySteps = parts.every((part) => part.kind === "step");
     if (kind === "any" && random.chance(0.5)) parts.push(this.declined(place));
-    if (kind === "race" && hasOnlySteps && !this.isReleased && random.chance(0.4)) {
+    if (kind === "race" && hasOnlySteps && random.chance(0.4)) {
       parts[1] = this.step(place, { ending: "hangs", detour: null, send: null });
     }
     return this.part({ kind, parts: random.shuffled(parts) });
@@ -337,10 +328,8 @@ class Author {
     return this.part({ kind, ms: random.pick([100, 60_000]) });
   }
 
-  private limit(place: Place): Part {
-    const step = this.step(place, { detour: null, ms: this.random.pick([0, 10]) });
-    // A failed step of a workflow would keep its place in the limiter, and the worker warns of that.
-    return this.isWorkflow ? step : this.part({ kind: "limit", parts: [step] });
+  private briefStep(place: Place): Part {
+    return this.step(place, { detour: null, ms: this.random.pick([0, 10]) });
   }
 
   private declined(place: Place, isPermanent = false): Part {
@@ -354,7 +343,7 @@ class Author {
 
   private step(place: Place, fixed: Partial<StepFields> = {}): Part {
     const { random } = this;
-    const send = random.pick([null, "job", this.isReleased ? "job" : "step"] as const);
+    const send = random.pick([null, "job", "step"] as const);
     const detour = send === "job" ? this.detourOfJobSend(place) : this.detour();
     const isLong = detour === null && !place.isInRace && random.chance(0.1);
     const ms = isLong ? LONG_STEP_MS : random.pick([0, 0, 1, 10, 50]);
@@ -369,18 +358,17 @@ class Author {
 
   private detourOfJobSend({ isParallel }: Place): Detour {
     const isAllowed = !isParallel && !this.hasRace || this.random.chance(CARELESS);
-    return isAllowed && !this.isReleased ? this.detour() : null;
+    return isAllowed ? this.detour() : null;
   }
 }
 
 function markPlacesForWaits(part: Part, mayWait: boolean): void {
   // A wait does not defer a failure, so the steps behind it would never run.
   part.mayWait = mayWait && !part.isDoomed;
-  const excludesWaits = (other: Part) =>
-    flattened(other).some((one) => isWait(one) || one.kind === "limit");
+  const excludesWaits = (other: Part) => flattened(other).some(isWait);
   for (const inner of partsOf(part)) {
     const beside = isParallel(part) ? partsOf(part).filter((other) => other !== inner) : [];
-    const isFree = !isRace(part) && !["limit", "beaten"].includes(part.kind) &&
+    const isFree = !isRace(part) && part.kind !== "beaten" &&
       !beside.some(excludesWaits);
     markPlacesForWaits(inner, mayWait && isFree);
   }
@@ -392,23 +380,20 @@ export function suitsThreads(body: Part): boolean {
     .some((part) => part.kind === "send" || part.kind === "cursor" && part.send === "job");
 }
 
-export function generateProgram(
-  seed: number,
-  { isReleased = false, isWorkflow = false } = {},
-): Program {
+export function generateProgram(seed: number): Program {
   const random = new Prng(seed);
-  const body = new Author(random, isReleased, isWorkflow).program();
+  const body = new Author(random).program();
   markPlacesForWaits(body, true);
   const parts = flattened(body);
   for (const guarded of parts.filter(({ kind }) => kind === "finally")) {
     for (const part of flattened(partsOf(guarded)[0])) part.isGuarded = true;
   }
-  const hasLimiter = parts.some((part) => part.kind === "limit" || part.detour === "limiter");
+  const hasLimiter = parts.some((part) => part.detour === "limiter");
   const usesThreads = random.chance(0.2) && suitsThreads(body);
   const busyMs = hasLimiter ? random.pick([0, 20]) : 0;
-  // A race may rightly ignore an error, and a limiter runs no two steps at once.
+  // A race may rightly ignore an error.
   const hasSiblings = parts.some(isParallel) &&
-    !parts.some((part) => isRace(part) || part.kind === "limit");
+    !parts.some(isRace);
   const trouble = random.pick(TROUBLES.filter((one) => one !== "permanent" || hasSiblings));
-  return { seed, body, busyMs, usesThreads, hasLogs: !isReleased, isWorkflow, trouble };
+  return { seed, body, busyMs, usesThreads, hasLogs: true, trouble };
 }

@@ -8,7 +8,6 @@
  *     --count=N         the number of programs; the default is 5000
  *     --seed=N          the seed of the first program; the default is 1
  *     --only=LANGUAGE   typescript or python
- *     --kind=KIND       workflow or queue; the default is both
  *     --show            prints the programs instead of running them
  */
 
@@ -21,7 +20,7 @@ import { generateProgram } from "./programs.ts";
 import { inPython, inTypeScript, type Summary, sweep } from "./sweep.ts";
 
 const options = parseArgs(Deno.args, {
-  string: ["count", "seed", "only", "kind"],
+  string: ["count", "seed", "only"],
   boolean: ["show"],
   default: { count: "5000", seed: "1" },
   unknown: (word) => refuse(`${word} is unknown; see tests/coordinator/workflows/generated/run.ts`),
@@ -30,14 +29,11 @@ const options = parseArgs(Deno.args, {
 Error.stackTraceLimit = 2;
 const [seed, count] = ["seed", "count"].map((name) => positiveNumber(name, options[name]));
 const SWEEPS = {
-  typescript: (isWorkflow) => sweep(inTypeScript, seed, count, 1, isWorkflow),
-  python: async (isWorkflow) =>
-    sweep(inPython(await pythonWithTools()), seed, count, CORES, isWorkflow),
+  typescript: () => sweep(inTypeScript, seed, count),
+  python: async () => sweep(inPython(await pythonWithTools()), seed, count, CORES),
 };
 const languages = Object.keys(SWEEPS).filter((one) => (options.only ?? one) === one);
 if (languages.length === 0) refuse("--only takes typescript or python");
-const kinds = ["queue", "workflow"].filter((one) => (options.kind ?? one) === one);
-if (kinds.length === 0) refuse("--kind takes workflow or queue");
 
 function printMistakes({ programs, mistakes }: Summary): void {
   const share = (part: number) => `${(100 * part / programs).toFixed(1)}%`;
@@ -47,20 +43,17 @@ function printMistakes({ programs, mistakes }: Summary): void {
   }
 }
 
-for (const kind of kinds) {
-  const isWorkflow = kind === "workflow";
-  for (let at = 0; options.show && at < count; at += 1) {
-    console.log(JSON.stringify(generateProgram(seed + at, { isWorkflow })));
-  }
-  for (const language of options.show ? [] : languages) {
-    const startMs = performance.now();
-    const summary = await SWEEPS[language](isWorkflow);
-    const { programs, runs, problems } = summary;
-    const seconds = Math.round((performance.now() - startMs) / 1000);
-    const counts = `${programs} programs, ${runs} runs, ${problems.length} wrong`;
-    console.log(`${language}, ${kind}: ${counts}, ${seconds} s`);
-    for (const problem of problems) console.log(`  ${problem}`);
-    if (problems.length > 0) Deno.exitCode = 1;
-    if (language === languages.at(-1)) printMistakes(summary);
-  }
+for (let at = 0; options.show && at < count; at += 1) {
+  console.log(JSON.stringify(generateProgram(seed + at)));
+}
+for (const language of options.show ? [] : languages) {
+  const startMs = performance.now();
+  const summary = await SWEEPS[language]();
+  const { programs, runs, problems } = summary;
+  const seconds = Math.round((performance.now() - startMs) / 1000);
+  const counts = `${programs} programs, ${runs} runs, ${problems.length} wrong`;
+  console.log(`${language}: ${counts}, ${seconds} s`);
+  for (const problem of problems) console.log(`  ${problem}`);
+  if (problems.length > 0) Deno.exitCode = 1;
+  if (language === languages.at(-1)) printMistakes(summary);
 }

@@ -129,8 +129,8 @@ function casesOf(programs: readonly Program[]): Case[] {
 }
 
 /** Returns the first program with each rare trait, for threads too, and then the first `count`. */
-export function sampleOfCases(count: number, isWorkflow = false): Case[] {
-  const programOf = (_, at) => generateProgram(at + 1, { isWorkflow });
+export function sampleOfCases(count: number): Case[] {
+  const programOf = (_, at) => generateProgram(at + 1);
   const all = casesOf(Array.from({ length: 2_000 }, programOf));
   const firsts = new Map<string, Case>();
   for (const one of all) {
@@ -147,14 +147,8 @@ export function sampleOfCases(count: number, isWorkflow = false): Case[] {
 }
 
 /** Runs the programs of consecutive seeds, divided among `parts` calls of the runner. */
-export async function sweep(
-  runner: Runner,
-  first: number,
-  count: number,
-  parts = 1,
-  isWorkflow = false,
-) {
-  const programOf = (_, at) => generateProgram(first + at, { isWorkflow });
+export async function sweep(runner: Runner, first: number, count: number, parts = 1) {
+  const programOf = (_, at) => generateProgram(first + at);
   const programs = Array.from({ length: count }, programOf);
   const mistakes = programs.map(({ body }) => mistakesOf(body));
   const cases = casesOf(programs);

@@ -142,7 +142,7 @@ export class Editor {
   /** Returns the parts of a generated workflow, with ids of their own. */
   private newParts(): Part[] {
     for (;;) {
-      const { body } = generateProgram(this.random.nextUint32(), { isWorkflow: true });
+      const { body } = generateProgram(this.random.nextUint32());
       // Nothing may follow a `timeout`.
       if (flattened(body).some(({ kind }) => kind === "timeout" || kind === "refused")) continue;
       const prefix = `g${this.count += 1}`;

@@ -7,7 +7,7 @@ import { converted, Editor, EDITS, waived } from "./edits.ts";
 export interface Release {
   /** What distinguishes it from the release before, such as `add, raised`. */
   readonly change: string;
-  /** It is 0 for a workflow without a version. */
+  /** It is 0 for a worker of release 0.10.0 without a version, whose writes carry none. */
   readonly version: number;
   /** The branches on `job.version`. A job takes the last one that it has reached, or the first. */
   readonly paths: readonly { readonly since: number; readonly body: Part }[];
@@ -27,7 +27,7 @@ export interface History {
 export function programOf({ paths }: Release, version: number): Program {
   const { body } = paths.findLast(({ since }) => since <= version) ?? paths[0];
   const fixed = { seed: 0, busyMs: 0, usesThreads: false, hasLogs: false };
-  return { ...fixed, body, isWorkflow: true, trouble: "cancel" };
+  return { ...fixed, body, trouble: "cancel" };
 }
 
 class Team {

@@ -71,7 +71,7 @@ function handlerOf(release: Release, clock: TurnClock, note: Observer["note"]) {
 }
 
 function declarationOf({ version }: Release) {
-  return { workflow: true, version: version || undefined };
+  return { version };
 }
 
 export const inTypeScript: Library = {

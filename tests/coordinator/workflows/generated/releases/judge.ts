@@ -40,13 +40,15 @@ class Run {
       .filter((name) => !this.calls.has(name) && !this.waived.has(name));
   }
 
-  /** The entries that forbid anything new. For a job of version 0, those are only failed steps. */
+  /** The entries that forbid anything new. For a job of version 0, those are waits and failed steps. */
   get unmatched(): string[] {
     const { uncalled, entries, calls, waived } = this;
     if (this.version === 0) {
       const hasExcuse = entries.some(({ kind }) => kind === "cursor") && this.hasReadCursor;
-      const failed = entries.filter(({ error }) => error !== null).map(({ name }) => name);
-      return hasExcuse || calls.size === 0 ? [] : uncalled.filter((name) => failed.includes(name));
+      const kept = entries.filter(({ kind, error }) => kind !== "step" || error !== null).map((
+        { name },
+      ) => name);
+      return hasExcuse || calls.size === 0 ? [] : uncalled.filter((name) => kept.includes(name));
     }
     const unaccepted = entries.filter(({ name, signal }) =>
       signal !== null && calls.get(name)?.includes(signal) === false && !waived.has(name)
@@ -168,7 +170,7 @@ export class JobJudge {
     const { run: { unmatched, uncalled, version } } = this;
     if (this.isCareful) this.complain(`a release that follows the manual holds it: ${error}`);
     if (unmatched.length === 0) this.complain(`it is held although it matches: ${error}`);
-    if (this.isStrict && outcome !== "release") this.complain(`its hold is a ${outcome}`);
+    if (outcome !== "release") this.complain(`its hold is a ${outcome}`);
     if (!unmatched.some((name) => error!.includes(name))) {
       this.complain(`the reason of its hold names none of ${unmatched}: ${error}`);
     }

@@ -14,7 +14,7 @@ import { StoredJob } from "./stored_job.ts";
 export const TRAITS = {
   careful: "follow the manual in every release",
   held: "hold a job",
-  stopped: "stop a job of version 0",
+  heldUnversioned: "hold a job of version 0",
   rollback: "roll back",
   postponed: "keep a job from a lower version",
   healed: "let a job go on that a former release held, without a waiver for it",
@@ -162,7 +162,7 @@ export class Rollout {
       },
       write: (call) => {
         if (passMoment()) return null;
-        const response = job.write(call);
+        const response = job.write(code.version === 0 ? { ...call, version: 0 } : call);
         judge.noteWrite(call);
         if (call.kind === "restart") this.traits.add("restarted");
         return passMoment() ? null : response;
@@ -173,7 +173,7 @@ export class Rollout {
     job.end(ending ?? { outcome: "release", isCutOff: true });
     judge.endRun(ending, prediction);
     const isHeld = ending?.isMismatch ?? false;
-    if (isHeld) this.traits.add(judge.isStrict ? "held" : "stopped");
+    if (isHeld) this.traits.add(judge.isStrict ? "held" : "heldUnversioned");
     else if (hasWaived) this.traits.add("waived");
     else if (subject.isHeld) this.traits.add("healed");
     if (isKilled) this.traits.add("killed");

@@ -87,7 +87,10 @@ export class StoredJob {
       steps: deliveredSteps(record),
       isInWait: record.steps.some(isOpen),
       interruptedAfter: record.interruptedAfter,
-      versioned: version > 0 ? versionedJobOf(record, version) : null,
+      versioned: {
+        ...versionedJobOf(record, version),
+        ...version === 0 && { needsVersion: false },
+      },
     };
   }
 
