@@ -4,9 +4,11 @@ import process from "node:process";
 import { systemClock } from "../base/time/system_clock.ts";
 
 const EXIT_CODES = { SIGINT: 130, SIGTERM: 143 } as const;
-const SIGNALS = Object.keys(EXIT_CODES) as Signal[];
+export const SIGNALS = Object.keys(EXIT_CODES) as Signal[];
 /** All copies of the library in a process share one listener, which has their workers under this key. */
 const WORKERS = Symbol.for("trilog.workersToStop");
+/** Marks a listener that only observes a signal which the application handles. */
+export const OBSERVER: unique symbol = Symbol.for("trilog.signalObserver");
 /** Ctrl-C arrives twice within this time if a parent such as `npm run` passes it on. */
 const ECHO_MS = 100;
 
@@ -51,13 +53,14 @@ export function stopAtSignal(stop: Stop): () => void {
  * Many packages load `signal-exit`, whose listeners end the process only if there are no others.
  * Counting them would make each side wait for the other.
  */
-function hasOtherListener(signal: Signal): boolean {
+export function hasOtherListener(signal: Signal): boolean {
   const emitters = [
     Reflect.get(globalThis, Symbol.for("signal-exit emitter")),
     Reflect.get(process, "__signal_exit_emitter__"),
   ];
   const passive = emitters.reduce((sum, emitter) => sum + (emitter?.count ?? 0), 0);
-  return process.listeners(signal).filter((one) => !(WORKERS in one)).length > passive;
+  const others = process.listeners(signal).filter((one) => !(WORKERS in one || OBSERVER in one));
+  return others.length > passive;
 }
 
 function raise(signal: Signal): void {

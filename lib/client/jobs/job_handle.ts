@@ -128,13 +128,13 @@ export class JobHandle<Result = unknown> {
 
   /** Returns the state, the progress and the result of the job as they are now. */
   async status(): Promise<JobStatus<Result>> {
-    return await this.statusOf((await this.call(({ reader }) => reader.read())).job);
+    return await this.statusOf((await this.call(({ reader }) => reader.status())).job);
   }
 
   /**
    * Waits for the job, and resolves with the value that its handler returned. The wait outlasts the
    * failure of a server. Rejects with a {@link JobFailedError} if the job is dead, cancelled, expired
-   * or lost, with `forgotten` if its result is no longer stored, with `results_not_kept` if its
+   * or lost, with `forgotten` if its result has expired and no history has it, with `results_not_kept` if its
    * group keeps none, and with `deadline_exceeded` after `timeoutMs`.
    */
   async result(options: JobWaitOptions = {}): Promise<Result> {

@@ -10,7 +10,7 @@ import {
   toTrilogError,
   TrilogError,
 } from "../../base/errors.ts";
-import { withTimeout } from "../../base/async/retry.ts";
+import { resolvesWithin, withTimeout } from "../../base/async/retry.ts";
 import { formatDuration } from "../../base/text/units.ts";
 import { printable, visible } from "../../base/text/visible.ts";
 import { sentence } from "../../base/text/sentence.ts";
@@ -24,14 +24,13 @@ import {
   type PinnedAddress,
   type WireJobStatus,
 } from "../../protocol/mod.ts";
-import type { PartitionRequests } from "../connection/access.ts";
 import { coordinatorPartitionOf, isCoordinatorTopicMissing } from "../connection/coordinators.ts";
 import { warnAboutUnknownFields } from "../warnings.ts";
 import { formatJobAddress, parseJobReference } from "../../protocol/jobs/job_address.ts";
+import type { SearchAccess } from "../search/search_sources.ts";
+import { statusFromHistory } from "./forgotten_results.ts";
 import { validJobId } from "./job_message.ts";
 import type { JobReference } from "./job_types.ts";
-
-export type StatusAccess = Pick<PartitionRequests, "clock" | "partitionRequest">;
 
 export interface WaitBounds {
   readonly timeoutMs: number;
@@ -70,6 +69,7 @@ const LONG_POLL_MS = 20_000;
 const REQUEST_TIMEOUT_MS = 5_000;
 const FIRST_POLL_MS = 100;
 const DEFAULT_GRACE_MS = 1_000;
+const MAX_SEARCH_MS = 60_000;
 const RETRY_DELAY_MS = 200;
 /** A connection carries 16,384 calls. Further waits poll, so that they never block a worker. */
 const MAX_LONG_POLLS = 8_000;
@@ -105,17 +105,26 @@ export function targetOf(reference: JobReference): JobTarget {
 
 export class JobStatusReader {
   constructor(
-    private readonly access: StatusAccess,
+    private readonly access: SearchAccess,
     private readonly group: string,
     private readonly target: JobTarget,
   ) {}
 
-  /** Returns the current status. Rejects with `no_such_job`, as the other methods do. */
+  /**
+   * Returns the status that the coordinator knows. Unlike the other methods, it does not look for a
+   * forgotten job in the history. Rejects with `no_such_job`, as they do.
+   */
   read(): Promise<StatusResponse> {
     return this.request(this.target.address, ANY_STATUS, 0, REQUEST_TIMEOUT_MS);
   }
 
-  /** Like {@link read}, but it outlasts a failover. */
+  /** Returns the current status. */
+  async status(): Promise<StatusResponse> {
+    const lastMs = this.access.clock.monotonicMs() + REQUEST_TIMEOUT_MS;
+    return await this.withHistory(await this.read(), lastMs);
+  }
+
+  /** Like {@link status}, but it outlasts a failover. */
   awaitStatus(bounds: WaitBounds): Promise<StatusResponse> {
     return this.poll(this.target.address, ANY_STATUS, this.begin(bounds), 0);
   }
@@ -201,12 +210,14 @@ export class JobStatusReader {
       try {
         const waitMs = Math.min(longPollMs, this.msUntil(endMs));
         const polled = this.pollOnce(address, condition, waitMs, lastMs, timeoutMs > 0);
-        return await (signal === undefined ? polled : this.untilAborted(polled, signal));
+        const response = await (signal === undefined ? polled : this.untilAborted(polled, signal));
+        if (response.job.state !== "forgotten") return response;
+        const found = this.withHistory(response, lastMs, signal);
+        return await (signal === undefined ? found : this.untilAborted(found, signal));
       } catch (thrown) {
         const error = toTrilogError(thrown);
-        const isTransient = error.retryable || error.code === "unavailable" ||
-          (error.code === "no_such_group" && this.target.isStored !== undefined);
-        if (signal?.aborted || isCausedByClosedClient(error) || !isTransient) throw thrown;
+        const awaitsGroup = error.code === "no_such_group" && this.target.isStored !== undefined;
+        if (signal?.aborted || !(isTransient(error) || awaitsGroup)) throw thrown;
         await sleep(this.access.clock, Math.min(RETRY_DELAY_MS, this.msUntil(endMs)));
         if (this.msUntil(endMs) > 0) continue;
         const message = sentence`Cannot wait for job ${this.label} any longer: ${
@@ -215,6 +226,38 @@ export class JobStatusReader {
         throw new TrilogError("deadline_exceeded", message, { cause: error });
       }
     }
+  }
+
+  /**
+   * Replaces the status of a forgotten job with its entry in the history. It stays forgotten if the
+   * search has not ended by the monotonic time `lastMs`, because a large history may take any time.
+   */
+  private async withHistory(
+    response: StatusResponse,
+    lastMs: number,
+    signal?: AbortSignal,
+  ): Promise<StatusResponse> {
+    const { access, access: { clock }, group } = this;
+    if (response.job.state !== "forgotten" || !response.keepsResults) return response;
+    const endMs = Math.min(lastMs, clock.monotonicMs() + MAX_SEARCH_MS);
+    const isOver = () => this.msUntil(endMs) === 0 || (signal?.aborted ?? false);
+    const search = async () => {
+      for (; !isOver(); await sleep(clock, RETRY_DELAY_MS)) {
+        try {
+          return await statusFromHistory(access, group, response.job, isOver);
+        } catch (thrown) {
+          if (!isOver() && !isTransient(toTrilogError(thrown))) throw thrown;
+        }
+      }
+      return response.job;
+    };
+    const searching = search();
+    const isInTime = await resolvesWithin(
+      clock,
+      this.msUntil(endMs),
+      Promise.allSettled([searching]),
+    );
+    return isInTime ? { ...response, job: await searching } : response;
   }
 
   /** If `isStrict`, the poll ends at the monotonic time `lastMs` even while its bytes are moving. */
@@ -318,6 +361,10 @@ export class JobStatusReader {
     const { address, id } = this.target;
     return address === null ? visible(id!) : formatJobAddress(address);
   }
+}
+
+function isTransient(error: TrilogError): boolean {
+  return (error.retryable || error.code === "unavailable") && !isCausedByClosedClient(error);
 }
 
 /** Returns the status of a job whose group does not exist yet. */

@@ -116,7 +116,11 @@ export class SettingsChange {
       throw new TrilogError("invalid_argument", `Cannot use option steps: ${reason}`);
     }
     const fields = { ifMissing, defaultKeepResultsMs: 0 };
-    const request = this.requestOf(isQueue ? { ...options, steps: true } : options, settings, fields);
+    const request = this.requestOf(
+      isQueue ? { ...options, steps: true } : options,
+      settings,
+      fields,
+    );
     if (settings === null) {
       await (isQueue && isMissing ? this.create(fields) : this.send(request));
       return { created: isMissing, omitted: [] };

@@ -120,7 +120,7 @@ export function runnerOf<Input, Output, Data, Result>(
     const view = job.view = new QueueJob(job, data);
     if (steps !== null && prepareTopics !== null) steps.hooks.prepareTopics = prepareTopics;
     const output = await (steps === null ? handler(view) : steps.run(() => handler(view)));
-    if (queue.output !== undefined && job.needsResult && !job.isAborted) {
+    if (queue.output !== undefined && job.needsResult && !job.mayHaveStoppedEarly) {
       await checkOutput(queue.output, output, queue).catch(asPermanent);
     }
     return output;

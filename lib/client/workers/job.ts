@@ -21,6 +21,7 @@ import {
   type ReportedError,
   reportedErrorOf,
 } from "./job_errors.ts";
+import type { StopFailures } from "./stop_failures.ts";
 import type { Message } from "../consumer/message.ts";
 import { requireKnownOptions } from "../options.ts";
 import { warnAboutUnknownFields } from "../warnings.ts";
@@ -106,8 +107,8 @@ export interface JobLogs {
 export interface FailureObserver {
   onError(error: unknown, job: Job): void;
   onDead(error: unknown, job: Job): void;
-  /** Whether the signal that stops the worker has also caused this error. */
-  isCausedByStop?(error: unknown): Promise<boolean>;
+  /** @internal */
+  readonly stopFailures?: StopFailures;
 }
 
 const DONE_OPTIONS = { result: true };
@@ -432,7 +433,16 @@ export class Job {
    * @internal
    */
   reportMovedOn(result?: unknown): Promise<void> {
-    return this.controller?.signal.aborted ? this.release() : this.complete(result);
+    return this.mayHaveStoppedEarly ? this.release() : this.complete(result);
+  }
+
+  /**
+   * Whether the application has read `signal`, and that signal was aborted.
+   *
+   * @internal
+   */
+  get mayHaveStoppedEarly(): boolean {
+    return this.controller?.signal.aborted ?? false;
   }
 
   /**
@@ -515,6 +525,15 @@ export class Job {
     this.onTimeout?.();
   }
 
+  /**
+   * Whether a failure with this error costs no attempt, because a signal is stopping the worker.
+   *
+   * @internal
+   */
+  isForgiven(error: unknown): boolean {
+    return this.abortReason === null && (this.observer?.stopFailures?.forgives(error) ?? false);
+  }
+
   /** @internal */
   private hold(reason: string): Promise<void> {
     const cause = new MismatchError(reason);
@@ -536,6 +555,9 @@ export class Job {
     const { delayMs = null } = options;
     const error = options.error == null ? null : reportedErrorOf(options.error);
     if (this.reported !== null) return this.reported;
+    if (outcome === "retry" && !(cause instanceof MismatchError) && this.isForgiven(cause)) {
+      return this.end("release", { delayMs });
+    }
     const reason = outcome !== "release" &&
       this.reasonToHold?.(cause, outcome === "reject" || this.isLastAttempt);
     if (reason) return this.hold(reason);

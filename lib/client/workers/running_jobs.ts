@@ -78,10 +78,17 @@ export class RunningJobs {
     this.timerDueMs = Infinity;
   }
 
-  /** Records that a job has an outcome. */
-  remove(delivery: Delivery): void {
+  /**
+   * Records that a job has an outcome. If another one is about to start, the timer stays, because a
+   * backlog would otherwise need one for each job. The caller must then call {@link rest} later.
+   */
+  remove(delivery: Delivery, hasSuccessor = false): void {
     this.jobs.delete(delivery);
-    // The timer would keep the process of a stopped worker alive.
+    if (!hasSuccessor) this.rest();
+  }
+
+  /** Stops the timer if no job is running, because it would keep a stopped worker's process alive. */
+  rest(): void {
     if (this.jobs.size === 0) this.stopTimer();
   }
 
@@ -109,6 +116,7 @@ export class RunningJobs {
       this.remove(delivery);
       job.abort(reason);
     }
+    this.rest();
   }
 }
 

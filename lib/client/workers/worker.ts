@@ -31,7 +31,7 @@ export class Worker implements AsyncIterable<Job> {
    * @internal
    */
   constructor(
-    access: WorkAccess,
+    private readonly access: WorkAccess,
     topics: readonly string[],
     options: WorkOptions,
     onConnected?: () => void,
@@ -133,6 +133,17 @@ export class Worker implements AsyncIterable<Job> {
    * outcomes.
    */
   stop(): Promise<void> {
+    const stopped = this.stopFetching();
+    this.access.earlyStops?.add(stopped);
+    return stopped;
+  }
+
+  /**
+   * Like {@link stop}, for a processor, whose own stop delays the closing of the client.
+   *
+   * @internal
+   */
+  stopFetching(): Promise<void> {
     this.isStopped = true;
     return this.prefetcher.stop();
   }

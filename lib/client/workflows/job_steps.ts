@@ -130,6 +130,11 @@ export class JobSteps {
     return built !== null && (built.steps.hasLostValue || built.state.scopes.hasUnstoredSteps);
   }
 
+  /** Whether the handler has called a step, a save or a wait, which an ended delivery refuses. */
+  get hasCalls(): boolean {
+    return this.callCount > 0;
+  }
+
   /** Reads a cursor of the library itself, which affects neither logs nor messages. */
   ownCursor(name: string): unknown {
     return this.parts.state.names.claim("read cursor", name, "cursor")?.value;

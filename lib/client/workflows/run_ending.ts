@@ -49,7 +49,9 @@ export class RunEnding {
 
   noteThrow(error: unknown): void {
     const { state } = this;
-    const isFatal = error instanceof PermanentError || state.host.job.isLastAttempt;
+    const { job } = state.host;
+    const isFatal = error instanceof PermanentError ||
+      (job.isLastAttempt && !job.isForgiven(error));
     // The job is held instead, unless another branch still calls the remaining entries.
     const needsReplay = state.version.isStrict && isFatal && !state.hasHandlerEnded;
     if (needsReplay) this.fatalError = error;
@@ -118,7 +120,11 @@ export class RunEnding {
     const { state, state: { failed, host: { job } } } = this;
     const step = "error" in ending ? ending.step : undefined;
     const error = "error" in ending ? ending.error ?? `The handler threw ${ending.error}` : null;
-    const dies = error !== null && step === undefined && failed.hasRepairable &&
+    // A compensation that the stop has interrupted must continue in the next run.
+    const mayDie = error !== null && step === undefined && failed.hasRepairable;
+    const delay = mayDie ? job.observer?.stopFailures?.signalDelay(error) : null;
+    if (delay) await delay;
+    const dies = mayDie && !job.isForgiven(error) &&
       state.mistake === null && (state.requested === null || error instanceof StepError);
     if (dies) return await this.die(error);
     if (step === undefined && state.order.isBusy) await state.idle();
@@ -129,7 +135,8 @@ export class RunEnding {
     }
     if (state.phase === "returned" || job.endReason !== null || state.mistake?.mayBeInStep) return;
     if (state.version.isStrict && state.uncalled.hasRequired) return;
-    const isReleased = (state.requested ?? step?.requeue)?.outcome === "release";
+    const isReleased = (state.requested ?? step?.requeue)?.outcome === "release" ||
+      job.isForgiven(error);
     const isDead = error instanceof PermanentError || (job.isLastAttempt && !isReleased);
     await (isDead ? failed.forgetDeferred() : failed.defer());
   }

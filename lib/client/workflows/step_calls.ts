@@ -210,7 +210,9 @@ export class StepCalls {
       if (own.hasTimedOut || own.hasYielded || (state.version.isStrict && !isCertain)) {
         this.hasLostValue = tried.mayHaveSucceeded = true;
       }
-      const isStopped = await job.observer?.isCausedByStop?.(thrown) ?? false;
+      const cause = requeue?.error ?? thrown;
+      await job.observer?.stopFailures?.signalDelay(cause);
+      const isStopped = job.isForgiven(cause);
       this.hasLostValue ||= isStopped;
       tried.isCutShort = isStopped || (requeue !== null && state.requested !== null);
       throw thrown;

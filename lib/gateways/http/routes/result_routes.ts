@@ -90,7 +90,7 @@ async function awaitEnd(
   timeoutMs: number,
 ): Promise<StatusResponse> {
   const reader = readerOf(client, exchange, input);
-  if (timeoutMs === 0) return await reader.read();
+  if (timeoutMs === 0) return await reader.status();
   // A server that is stopping gives its requests only two seconds.
   const stopping = new AbortController();
   const timer = every(client.clock, CHECK_MS, () => {
@@ -107,7 +107,7 @@ async function awaitEnd(
   } catch (thrown) {
     if (!stopping.signal.aborted) throw thrown;
     exchange.reauthorize();
-    return await reader.read();
+    return await reader.status();
   } finally {
     timer.cancel();
   }
@@ -118,7 +118,7 @@ async function awaitChange(
   knownVersion: number,
   bounds: WaitBounds,
 ): Promise<StatusResponse> {
-  const first = await reader.read();
+  const first = await reader.status();
   if (first.job.version !== knownVersion) return first;
   return { ...first, job: (await reader.changesAfter(first.job, bounds).next()).value };
 }
@@ -132,7 +132,7 @@ async function openStream(
   const lastEventId = String(exchange.headers["last-event-id"] ?? "");
   if (lastEventId === LAST_EVENT_ID) return { status: 204, headers: {}, body: "" };
   try {
-    const { job } = await readerOf(client, exchange, input).read();
+    const { job } = await readerOf(client, exchange, input).status();
     const body = RETRY_FIELD + eventOf(job);
     if (hasEnded(job.state)) return { status: 200, headers: HEADERS, body };
     return { status: 200, headers: HEADERS, body, parts: events(client, exchange, input, job) };

@@ -1,0 +1,52 @@
+/**
+ * A worker without `stopOnSignal` must learn of a signal too, but a listener of its own would keep that
+ * signal from ending the process. It therefore listens only while the application does.
+ */
+
+import process from "node:process";
+import { hasOtherListener, OBSERVER, SIGNALS } from "./system_signals.ts";
+
+const notes = new Set<() => void>();
+const observer = Object.assign(() => notes.forEach((note) => note()), { [OBSERVER]: true });
+
+/** Calls `note` at SIGINT and SIGTERM if the application handles them, until the returned function is called. */
+export function observeSignals(note: () => void): () => void {
+  const change = (method: "on" | "off") => {
+    for (const event of ["newListener", "removeListener"]) process[method](event, onListenerChange);
+    withdrawObserver();
+    addObserver();
+  };
+  if (notes.add(note).size === 1) change("on");
+  return () => {
+    if (notes.delete(note) && notes.size === 0) change("off");
+  };
+}
+
+function onListenerChange(event: string | symbol): void {
+  if (!SIGNALS.some((signal) => signal === event)) return;
+  // An application may remove its listener and raise the signal in the next statement.
+  withdrawObserver();
+  // `newListener` is emitted before its listener is added.
+  queueMicrotask(addObserver);
+}
+
+function withdrawObserver(): void {
+  for (const signal of SIGNALS) {
+    if (isObserved(signal) && !needsObserver(signal)) process.off(signal, observer);
+  }
+}
+
+/** The observer removes itself before the other listeners run, because some of those count them. */
+function addObserver(): void {
+  for (const signal of SIGNALS) {
+    if (!isObserved(signal) && needsObserver(signal)) process.prependOnceListener(signal, observer);
+  }
+}
+
+function isObserved(signal: typeof SIGNALS[number]): boolean {
+  return process.listeners(signal).includes(observer);
+}
+
+function needsObserver(signal: typeof SIGNALS[number]): boolean {
+  return notes.size > 0 && hasOtherListener(signal);
+}
