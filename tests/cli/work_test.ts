@@ -9,6 +9,7 @@ import { runWork, type WorkFlags } from "../../lib/cli/work/work.ts";
 import type { Client } from "../../lib/client/client.ts";
 import type { WorkOptions } from "../../lib/client/workers/work_options.ts";
 import { parseCommand } from "../../lib/terminal/parse.ts";
+import { exitStatus } from "../../lib/terminal/program.ts";
 import { HandlerWorld } from "../coordinator/jobs/handler_world.ts";
 import { FakeTerminal } from "../terminal/fake_terminal.ts";
 
@@ -17,6 +18,7 @@ interface Behaviour {
   readonly takesMs?: number;
   readonly status?: number;
   readonly errors?: string;
+  readonly output?: Uint8Array;
 }
 
 function startWork(
@@ -28,10 +30,10 @@ function startWork(
   const state = { starts: 0, kills: 0, trouble: null as string | null, isOver: false };
   const launcher: CommandLauncher = {
     start(request) {
-      const { takesMs = 1, status = 0, errors = "" } = behave(request);
+      const { takesMs = 1, status = 0, errors = "", output } = behave(request);
       const { promise: exited, resolve } = Promise.withResolvers<CommandExit>();
       state.starts += 1;
-      world.clock.after(takesMs, () => resolve({ status, signal: null }));
+      world.clock.after(takesMs, () => resolve({ status, signal: null, output }));
       const kill = () => {
         state.kills += 1;
         resolve({ status: 137, signal: "SIGKILL" });
@@ -41,7 +43,6 @@ function startWork(
   };
   const client = {
     clock: world.clock,
-    topic: () => Promise.resolve(),
     work: (_: string, options: WorkOptions) => world.worker(options),
     get trouble() {
       return state.trouble;
@@ -187,4 +188,59 @@ Deno.test("outside Kubernetes, a stopped worker waits for its commands however l
   await world.run(500);
   stopping.abort();
   assertEquals([await world.settle(ended), terminal.stderr], [130, "1 job done\n"]);
+});
+
+Deno.test("only an ordinary failure at SIGINT or SIGTERM costs no attempt", async () => {
+  const { interrupted, terminated, hungUp } = exitStatus;
+  // A command ends 1,000 ms after its start, and the worker gets its signal at the given time.
+  const cases = [
+    [1, terminated, 500, "release"],
+    [1, interrupted, 500, "release"],
+    [255, terminated, 1_050, "release"],
+    [143, terminated, 1_800, "release"],
+    [1, terminated, 1_500, "retry"],
+    [1, hungUp, 500, "retry"],
+    [9, terminated, 500, "reject"],
+    [143, terminated, 5_000, "retry"],
+  ] as const;
+  for (const [status, signal, atMs, expected] of cases) {
+    const world = new HandlerWorld(1);
+    const { ended, stopping } = startWork(world, "--max 1 --reject-status 9", () => {
+      world.clock.after(atMs, () => stopping.abort(signal));
+      return { takesMs: 1_000, status };
+    });
+    await world.settle(ended);
+    assertEquals(world.results.map(({ outcome }) => outcome), [expected], `${status} at ${atMs}`);
+  }
+});
+
+Deno.test("output that cannot be stored makes a job dead only with --result", async () => {
+  for (const [flag, expected] of [["", "done"], ["--result text", "reject"]]) {
+    for (const output of [Uint8Array.of(0xff), new Uint8Array(2 ** 21).fill(97)]) {
+      const world = new HandlerWorld(1);
+      world.overrides = { keepsResults: true };
+      const { ended, terminal } = startWork(world, `--max 1 ${flag}`, () => ({ output }));
+      await world.settle(ended);
+      const [{ outcome, completion }] = world.results;
+      assertEquals([outcome, completion?.value ?? null], [expected, null]);
+      assertStringIncludes(terminal.stderr, "Cannot store the command's output");
+    }
+  }
+});
+
+Deno.test("a worker claims to know steps only to a coordinator that refuses it otherwise", async () => {
+  for (const isUpgraded of [true, false]) {
+    const world = new HandlerWorld(2);
+    const send = world.access.partitionRequest;
+    world.access.partitionRequest = (topic, partition, method, request, options) =>
+      isUpgraded || request.knowsSteps || request.maxJobs === 0
+        ? send(topic, partition, method, request, options)
+        : Promise.reject(
+          new TrilogError("invalid_argument", "Cannot work as group g: it has steps"),
+        );
+    await world.settle(startWork(world, "--max 2", () => ({})).ended);
+    const fetches = world.requests.filter(({ maxJobs }) => maxJobs > 0);
+    assertEquals(new Set(fetches.map(({ knowsSteps }) => knowsSteps)), new Set([!isUpgraded]));
+    assertEquals(world.table().first, 2);
+  }
 });

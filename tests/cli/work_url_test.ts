@@ -9,9 +9,11 @@ import { DenoEndpoint } from "../../lib/cli/work/deno_endpoint.ts";
 import { endpointSettingsOf } from "../../lib/cli/work/endpoint_flags.ts";
 import { JobPoster } from "../../lib/cli/work/job_poster.ts";
 import { retryAfterMs } from "../../lib/cli/work/retry_after.ts";
+import { StopSignal } from "../../lib/cli/work/stop_signal.ts";
 import { webhookRequestOf } from "../../lib/cli/work/webhook_request.ts";
 import { runWorker } from "../../lib/cli/work/work.ts";
 import { parseCommand } from "../../lib/terminal/parse.ts";
+import { exitStatus } from "../../lib/terminal/program.ts";
 import { HandlerWorld } from "../coordinator/jobs/handler_world.ts";
 import { temporaryDirectory } from "../support/surroundings.ts";
 import { FakeTerminal } from "../terminal/fake_terminal.ts";
@@ -40,13 +42,18 @@ function startWork(world: HandlerWorld, text: string, answer) {
     });
   const client = {
     clock: world.clock,
-    topic() {},
     work: (_, options) => world.worker(options),
     trouble: null,
   };
   const interruption = new AbortController();
   const terminal = new FakeTerminal();
-  const poster = new JobPoster(world.clock, { post }, endpointSettingsOf(flags, []), () => {});
+  const poster = new JobPoster(
+    world.clock,
+    { post },
+    endpointSettingsOf(flags, []),
+    new StopSignal(world.clock, interruption.signal),
+    () => {},
+  );
   const invocation = { flags, args: { topic: "jobs" }, terminal, signal: interruption.signal };
   return { timesMs, terminal, interruption, ended: runWorker(invocation, client, poster) };
 }
@@ -225,5 +232,17 @@ Deno.test("NO_PROXY=* applies to an endpoint with an IP address", async () => {
     using endpoint = endpointWith(exceptions);
     const request = { headers: {}, body: new Uint8Array() };
     assertEquals((await endpoint.post(request, 100, AbortSignal.any([]))).status, status);
+  }
+});
+
+Deno.test("a request that fails while the worker is stopped by a signal costs no attempt", async () => {
+  for (const answer of [[500], new Error("connection reset")]) {
+    const world = new HandlerWorld(1);
+    const { ended, interruption } = startWork(world, "--retries 0", () => {
+      world.clock.after(20, () => interruption.abort(exitStatus.terminated));
+      return answer;
+    });
+    await world.settle(ended);
+    assertEquals(outcomesOf(world), [["release", null, undefined]]);
   }
 });

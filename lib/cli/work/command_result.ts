@@ -1,7 +1,7 @@
 /** This module turns what a command prints into the result and the progress of its job. */
 
 import { textOf } from "../../base/encoding/bytes.ts";
-import { TrilogError } from "../../base/errors.ts";
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { describeInvalidJson } from "../../base/encoding/json.ts";
 import { compactJson, JsonText } from "../../base/encoding/json_text.ts";
 import { jsonOf } from "../../client/jobs/job_json.ts";
@@ -23,6 +23,23 @@ export const COMMAND_OUTPUT: ResultSource = {
   name: "the command's output",
   advice: "Print other output to standard error",
 };
+
+/**
+ * Returns the result for output that the user has not asked to store with `--result`. The work is
+ * done, so output that cannot be stored is omitted, and `warn` is told why.
+ */
+export function optionalResultOf(
+  output: Uint8Array,
+  format: ResultFormat,
+  source: ResultSource,
+  warn: (text: string) => void,
+): unknown {
+  try {
+    return resultOf(output, format, source);
+  } catch (thrown) {
+    return void warn(`succeeded, but has no result. ${toTrilogError(thrown).message}`);
+  }
+}
 
 /** Returns the result for some output, or undefined if it is empty. Throws if it cannot be stored. */
 export function resultOf(output: Uint8Array, format: ResultFormat, source: ResultSource): unknown {

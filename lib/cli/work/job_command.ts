@@ -3,6 +3,7 @@
  * are finished, retried, released or rejected.
  */
 
+import { awaitedLater } from "../../base/async/awaited_later.ts";
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { labelOf } from "../../client/workers/job_label.ts";
 import { concatBytes, displayText, utf8 } from "../../base/encoding/bytes.ts";
@@ -13,6 +14,7 @@ import type { ReportedError } from "../../client/workers/job_errors.ts";
 import { MAX_RESULT_BYTES } from "../../protocol/jobs/job_results.ts";
 import {
   COMMAND_OUTPUT,
+  optionalResultOf,
   progressOf,
   type ResultFormat,
   resultOf,
@@ -20,6 +22,7 @@ import {
 } from "./command_result.ts";
 import type { JobOutcome, Verdict } from "./job_runner.ts";
 import type { CommandLauncher, LaunchedCommand } from "./launcher.ts";
+import type { StopSignal } from "./stop_signal.ts";
 
 export interface JobHandlerOptions {
   readonly launcher: CommandLauncher;
@@ -28,7 +31,9 @@ export interface JobHandlerOptions {
   readonly rejectStatus: number | null;
   /** Whether the command receives a batch of jobs, one per line. */
   readonly lines: boolean;
-  readonly resultFormat: ResultFormat;
+  /** If it is null, the output is stored as text where that is possible. */
+  readonly resultFormat: ResultFormat | null;
+  readonly stop: StopSignal;
   /** Reports a failed command to the user. */
   readonly reportFailure: (text: string) => void;
 }
@@ -54,12 +59,33 @@ const ERROR_LINE_CHARACTERS = 240;
 
 const NEWLINE = utf8("\n");
 
-/** Runs the command once for all of `jobs`. Its exit status applies to each of them. */
+const SPLIT_JOB_ERROR = "Cannot run the job in a batch: it contains a newline, so the command " +
+  "would read it as two inputs. Add such inputs as JSON, or run the worker without --batch";
+
+/** Runs the command once for `jobs`, after rejecting those that do not fit on a line of a batch. */
 export async function runJobs(
   jobs: readonly Job[],
   handlerOptions: JobHandlerOptions,
 ): Promise<Verdict> {
-  const { rejectStatus, reportFailure } = handlerOptions;
+  const { split = [], whole = [] } = Object.groupBy(
+    jobs,
+    ({ value }) => handlerOptions.lines && value?.includes(NEWLINE[0]) ? "split" : "whole",
+  );
+  const rejections = split.map((job) => {
+    handlerOptions.reportFailure(`job ${labelOf(job)} is dead. ${SPLIT_JOB_ERROR}`);
+    return awaitedLater(job.reject({ error: SPLIT_JOB_ERROR }));
+  });
+  if (whole.length === 0) return { outcome: "given up", confirmations: rejections };
+  const { outcome, confirmations } = await runCommand(whole, handlerOptions);
+  return { outcome, confirmations: [...rejections, ...confirmations], rejectedCount: split.length };
+}
+
+/** The exit status of the command applies to each of `jobs`. */
+async function runCommand(
+  jobs: readonly Job[],
+  handlerOptions: JobHandlerOptions,
+): Promise<Verdict> {
+  const { rejectStatus, resultFormat, stop, reportFailure } = handlerOptions;
   const verdict = (outcome: JobOutcome, report: (job: Job) => Promise<void>) => ({
     outcome,
     confirmations: jobs.map(report),
@@ -75,7 +101,11 @@ export async function runJobs(
   // had timed out, because `killOnAbort` has then already reported its jobs as failed.
   if (status === 0 && !isTimeout(reason)) {
     try {
-      const result = output && resultOf(output, handlerOptions.resultFormat, COMMAND_OUTPUT);
+      const warn = (text: string) => reportFailure(`${subject} ${text}`);
+      const result = output &&
+        (resultFormat === null
+          ? optionalResultOf(output, "text", COMMAND_OUTPUT, warn)
+          : resultOf(output, resultFormat, COMMAND_OUTPUT));
       return verdict("done", (job) => job.done({ result }));
     } catch (thrown) {
       const error = toTrilogError(thrown).message;
@@ -96,6 +126,7 @@ export async function runJobs(
   if (status === TEMPORARY_FAILURE) {
     return verdict("put back", (job) => job.release({ in: RELEASE_DELAY_MS }));
   }
+  if (await stop.excusesFailure(status)) return verdict("put back", (job) => job.release());
   return verdict("failed", (job) => job.retry({ error }));
 }
 

@@ -10,9 +10,15 @@ import { printable } from "../../base/text/visible.ts";
 import type { Job } from "../../client/workers/job.ts";
 import type { ReportedError } from "../../client/workers/job_errors.ts";
 import { MAX_RESULT_BYTES } from "../../protocol/jobs/job_results.ts";
-import { type ResultFormat, resultOf, type ResultSource } from "./command_result.ts";
+import {
+  optionalResultOf,
+  type ResultFormat,
+  resultOf,
+  type ResultSource,
+} from "./command_result.ts";
 import type { JobOutcome, JobRunner, Verdict } from "./job_runner.ts";
 import { retryAfterMs } from "./retry_after.ts";
+import type { StopSignal } from "./stop_signal.ts";
 import { type WebhookRequest, webhookRequestOf } from "./webhook_request.ts";
 
 export interface EndpointResponse {
@@ -30,7 +36,7 @@ export interface PosterOptions {
   readonly keys: readonly Uint8Array[];
   readonly timeoutMs: number;
   readonly rejectStatus: number | null;
-  /** If it is null, the type of each response decides. */
+  /** If it is null, the type of each response decides, and one that cannot be stored is omitted. */
   readonly resultFormat: ResultFormat | null;
 }
 
@@ -51,6 +57,7 @@ export class JobPoster implements JobRunner {
     private readonly clock: Clock,
     private readonly endpoint: Endpoint,
     private readonly options: PosterOptions,
+    private readonly stop: StopSignal,
     private readonly reportFailure: (text: string) => void,
   ) {}
 
@@ -78,6 +85,9 @@ export class JobPoster implements JobRunner {
         ? `the endpoint did not respond completely within ${formatDuration(timeoutMs)}`
         : (thrown as Error).message;
       this.report(job, `failed: ${reason}`);
+      if (!timeout.signal.aborted && await this.stop.excusesFailure()) {
+        return verdict("put back", job.release());
+      }
       return verdict("failed", job.retry({ error: `Cannot post the job: ${reason}` }));
     } finally {
       timer.cancel();
@@ -88,13 +98,14 @@ export class JobPoster implements JobRunner {
 
   private succeed(job: Job, { headers, body }: EndpointResponse): Verdict {
     const isJson = /^application\/([^;]+\+)?json\s*(;|$)/i.test(headers.get("content-type") ?? "");
-    const format = this.options.resultFormat ?? (isJson ? "json" : "text");
+    const format = this.options.resultFormat;
+    if (format === "none" || !job.needsResult) return verdict("done", job.done());
     try {
-      const isStored = format !== "none" && job.needsResult;
-      return verdict(
-        "done",
-        job.done(isStored ? { result: resultOf(body, format, RESPONSE) } : {}),
-      );
+      const warn = (text: string) => this.report(job, text);
+      const result = format === null
+        ? optionalResultOf(body, isJson ? "json" : "text", RESPONSE, warn)
+        : resultOf(body, format, RESPONSE);
+      return verdict("done", job.done({ result }));
     } catch (thrown) {
       const error = toTrilogError(thrown).message;
       this.report(job, `succeeded, but the job is dead. ${error}`);
@@ -117,6 +128,9 @@ export class JobPoster implements JobRunner {
       return verdict("put back", job.release({ delayMs }));
     }
     if (OVERLOAD_STATUSES.includes(status)) this.pause(OVERLOAD_PAUSE_MS);
+    if (await this.stop.excusesFailure()) {
+      return verdict("put back", job.release({ ...delayMs !== null && { delayMs } }));
+    }
     const retried = job.retry({ error, ...delayMs !== null && { delayMs } });
     if (status !== GONE) return verdict("failed", retried);
     await retried;

@@ -13,6 +13,8 @@ export type JobOutcome = "done" | "failed" | "put back" | "given up";
 export interface Verdict {
   readonly outcome: JobOutcome;
   readonly confirmations: readonly Promise<void>[];
+  /** The number of jobs that were rejected without running. `outcome` is that of the others. */
+  readonly rejectedCount?: number;
 }
 
 export interface JobRunner {

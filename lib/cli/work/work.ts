@@ -9,15 +9,17 @@ import { every } from "../../base/async/periodic.ts";
 import { refuseTooManyChildren } from "../../base/platform/pipe_limit.ts";
 import { RunningTime } from "../../base/time/running_time.ts";
 import type { Client } from "../../client/client.ts";
+import type { JobGroupOptions } from "../../client/jobs/job_types.ts";
 import { kubernetesGraceMs } from "../../client/workers/grace_period.ts";
 import type { Job } from "../../client/workers/job.ts";
+import { IGNORES_STEPS } from "../../client/workers/stepless_requests.ts";
 import type { WorkOptions } from "../../client/workers/work_options.ts";
 import type { Worker } from "../../client/workers/worker.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import { queueFlags } from "../../terminal/common_flags.ts";
 import { keepOnlyPermissions } from "../../terminal/deno_permissions.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
-import { printError } from "../../terminal/terminal.ts";
+import { printError, type Terminal } from "../../terminal/terminal.ts";
 import { counted } from "../../base/text/units.ts";
 import { backoffOf } from "../shared/backoff_flag.ts";
 import { reportOutages } from "../shared/queue_client.ts";
@@ -30,6 +32,8 @@ import { runJobs } from "./job_command.ts";
 import { JobPoster } from "./job_poster.ts";
 import type { JobOutcome, JobRunner } from "./job_runner.ts";
 import type { CommandLauncher } from "./launcher.ts";
+import { StopSignal } from "./stop_signal.ts";
+import { prepareGroup } from "./work_group.ts";
 import { withQueueClient } from "../shared/queue_refusals.ts";
 
 const IDLE_CHECK_INTERVAL_MS = 100;
@@ -44,7 +48,8 @@ export const workFlags = {
   from: {
     type: "choice",
     choices: ["earliest", "latest"],
-    help: "where the group starts in a new topic (default for a new group: earliest)",
+    help: "where the group starts in a new topic (default: earliest); needed to add a second " +
+      "group to a queue's topic",
   },
   parallel: {
     type: "integer",
@@ -86,13 +91,18 @@ export const workFlags = {
     type: "choice",
     choices: RESULT_FORMATS,
     help: "how the output or the response is stored if the group keeps results (default: text, " +
-      "or json for a response of that type)",
+      "or json for a response of that type, and nothing if it cannot be stored)",
   },
   ordered: { type: "boolean", help: "run jobs with the same key one at a time, in order" },
   lease: {
     type: "duration",
     help: "how long a worker may miss heartbeats before its jobs go to others (default for a new " +
       "group: 30s)",
+  },
+  timeout: {
+    type: "duration",
+    help:
+      "fail an attempt that runs longer than this; 0 for no limit (default for a new queue: 1h)",
   },
   abortWhenCutOff: {
     type: "boolean",
@@ -136,17 +146,23 @@ export function workOnTopic(invocation: WorkInvocation): Promise<number> {
   else refuseTooManyChildren(`run ${flags.parallel} commands at once`, flags.parallel, 2);
   const queue = flags.group === invocation.args.topic ? flags.group : undefined;
   return withQueueClient(flags, queue, async (client) => {
+    await joinGroup(invocation, client);
     if (settings !== null) {
       using endpoint = new DenoEndpoint(settings.url, settings.certificateAuthority);
       const report = (text: string) => printError(terminal, text);
       return await runWorker(
         invocation,
         client,
-        new JobPoster(client.clock, endpoint, settings, report),
+        new JobPoster(
+          client.clock,
+          endpoint,
+          settings,
+          new StopSignal(client.clock, signal),
+          report,
+        ),
       );
     }
-    const warn = (text: string) => printError(terminal, `warning: ${text}`);
-    const launcher = new DenoLauncher(client.clock, warn);
+    const launcher = new DenoLauncher(client.clock, warningsTo(terminal));
     try {
       return await runWork(invocation, { client, launcher });
     } finally {
@@ -155,18 +171,36 @@ export function workOnTopic(invocation: WorkInvocation): Promise<number> {
   }, { signal, followsRestores: true });
 }
 
+/** Checks the topic, and creates the group if it is a missing queue. */
+export async function joinGroup(
+  { flags, args: { topic }, terminal, signal }: WorkInvocation,
+  client: Client,
+): Promise<void> {
+  // Fail immediately if the topic does not exist or the client has no permission to use it.
+  await client.topic(topic);
+  const settings = { ...groupSettingsOf(flags), timeoutMs: flags.timeout };
+  const outageReportTimer = reportOutages(client, terminal);
+  await prepareGroup(client, { topic, group: flags.group, settings }, signal, warningsTo(terminal))
+    .finally(() => outageReportTimer.cancel());
+}
+
+function warningsTo(terminal: Terminal): (text: string) => void {
+  return (text) => printError(terminal, `warning: ${text}`);
+}
+
 /** Runs commands for jobs until the worker is stopped, and returns the exit status. */
 export function runWork(
   invocation: WorkInvocation,
   { client, launcher }: WorkEnvironment,
 ): Promise<number> {
-  const { flags, words, terminal } = invocation;
+  const { flags, words, terminal, signal } = invocation;
   const handlerOptions = {
     launcher,
     command: words,
     rejectStatus: flags.rejectStatus ?? null,
     lines: flags.batch > 1,
-    resultFormat: flags.result ?? "text",
+    resultFormat: flags.result ?? null,
+    stop: new StopSignal(client.clock, signal),
     reportFailure: (text: string) => printError(terminal, text),
   };
   return runWorker(invocation, client, {
@@ -181,8 +215,6 @@ export async function runWorker(
   client: Client,
   runner: JobRunner,
 ): Promise<number> {
-  // Fail immediately if the topic does not exist or the client has no permission to use it.
-  await client.topic(topic);
   const worker = client.work(topic, workOptions(flags));
   const outageReportTimer = reportOutages(client, terminal);
   const graceMs = flags.grace ?? kubernetesGraceMs((name) => terminal.environment(name));
@@ -195,8 +227,16 @@ export async function runWorker(
   return signal.aborted ? 130 : 0;
 }
 
-function workOptions(flags: WorkFlags): WorkOptions {
-  const { group, retries, backoff, deadLetters, lease, ordered } = flags;
+function workOptions(flags: WorkFlags): WorkOptions & { readonly [IGNORES_STEPS]: true } {
+  const { group, abortWhenCutOff } = flags;
+  const own = { group, name: "trilog-work", prefetch: 0, abortWhenCutOff };
+  return { ...own, ...groupSettingsOf(flags), [IGNORES_STEPS]: true };
+}
+
+function groupSettingsOf(
+  flags: WorkFlags,
+): Pick<WorkOptions, keyof WorkOptions & keyof JobGroupOptions> {
+  const { retries, backoff, deadLetters, lease, ordered } = flags;
   const [first, longest] = backoff === undefined ? [] : backoffOf(backoff);
   const settings = {
     retries,
@@ -206,12 +246,11 @@ function workOptions(flags: WorkFlags): WorkOptions {
     leaseMs: lease,
     from: flags.from,
     ordered: ordered || undefined,
-    abortWhenCutOff: flags.abortWhenCutOff || undefined,
   };
-  const definedSettings = Object.entries(settings).filter(([, value]) => value !== undefined);
-  return { group, name: "trilog-work", prefetch: 0, ...Object.fromEntries(definedSettings) };
+  return Object.fromEntries(Object.entries(settings).filter(([, value]) => value !== undefined));
 }
 
+/** "put back" counts released jobs, and "given up" counts rejected jobs. */
 type Counts = Record<JobOutcome, number>;
 
 async function workAll(
@@ -221,7 +260,6 @@ async function workAll(
   runner: JobRunner,
   signal: AbortSignal,
 ): Promise<Counts> {
-  // "put back" counts released jobs, and "given up" counts rejected jobs.
   const counts: Counts = { done: 0, failed: 0, "put back": 0, "given up": 0 };
   if (signal.aborted) return counts;
   signal.addEventListener("abort", () => void worker.stop(), { once: true });
@@ -263,8 +301,9 @@ async function workAll(
       reservedJobCount -= batchSize - jobs.length;
       if (jobs.length === 0) break;
       inFlight += 1;
-      const { outcome, confirmations } = await runner.run(jobs);
-      counts[outcome] += jobs.length;
+      const { outcome, confirmations, rejectedCount = 0 } = await runner.run(jobs);
+      counts[outcome] += jobs.length - rejectedCount;
+      counts["given up"] += rejectedCount;
       // The next jobs are requested while these outcomes are stored.
       const earlier = confirmed;
       confirmed = Promise.all(confirmations).catch(fail).finally(() => {

@@ -25,6 +25,7 @@ import { printWarning } from "../system_stderr.ts";
 import {
   type Configuration,
   type ConfigurationAccess,
+  recreateHistory,
   sendConfiguration,
   withTopicRetention,
 } from "./group_configuration.ts";
@@ -154,6 +155,10 @@ export class SettingsChange {
       options.resetOmitted === false ? withValues(request, kept) : request,
       before.history?.value ?? null,
     );
+    // A given history has had its topics created, and `ifMissing` must not delay a first `add`.
+    if (!ifMissing && options.history === undefined) {
+      await recreateHistory(this.client, this.group, settings?.history);
+    }
     return result;
   }
 

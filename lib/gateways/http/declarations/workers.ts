@@ -52,7 +52,7 @@ const MAX_SEQUENCE = 2 ** 52 - 1;
 
 export const start = optional(
   word("earliest", "latest"),
-  "Where the group starts if this request gives it a new topic. A subscription needs it in every request.",
+  "Where the group starts if this request gives it a new topic. A subscription needs it in every request, and take needs it to create a second group on a queue's topic.",
 );
 
 const path = { topic: topicField, group: groupField };
@@ -107,7 +107,7 @@ export const largeValuesHeader = {
 
 export const version = optional(
   integer(1, Number.MAX_SAFE_INTEGER),
-  "The version of the worker's workflow. Give it in every take and every write.",
+  "The version of the worker's steps. Give it in every take and every write. A worker without it gets no job that a worker with a version has begun.",
 );
 
 const versionedJob = record("VersionedJob", {
@@ -142,7 +142,7 @@ const leasedJob = record("LeasedJob", {
   in_wait: optional(flag, "True if an earlier run has begun a wait that is not among `steps`."),
   interrupted_after: optional(
     whole,
-    "In a workflow, the number of steps, waits and cursors that the job had when a run of it last crashed, timed out or was reported without `steps_ended`. It is absent if none was.",
+    "The number of steps, waits and cursors that the job had when a run of it last crashed, timed out or was reported without `steps_ended`. It is absent if none was.",
   ),
   parent: optional(parentJob, "The job that has created this one as its child."),
   versioned: optional(versionedJob, "It is present if the worker has stated a version."),
@@ -238,7 +238,7 @@ export const WORKER_ROUTES = {
   "POST /topics/{topic}/groups/{group}/take": {
     operation: "takeJobs",
     effect: unprotected("a copy can create the group, and lease jobs unless it names its worker"),
-    does: "lease the next jobs of a queue or work group",
+    does: "lease the next jobs of a queue or work group, and create a missing one",
     path,
     // Earlier releases would refuse a parameter, but ignore a header.
     headers: {

@@ -33,6 +33,7 @@ import { type HttpResponse, type JsonFields, knowsLargeValues, success } from ".
 import { messageFields, recordFields } from "./message_fields.ts";
 import { optionalMs } from "../schema/schema.ts";
 import { type GivenMessage, parentFields, sentMessageOf } from "./step_fields.ts";
+import { TakenGroups } from "./taken_groups.ts";
 import { formatJobName, parseJobName, sendWorkRequest } from "./work_requests.ts";
 
 interface OutcomeDetails {
@@ -64,6 +65,7 @@ interface Item extends OutcomeDetails {
 export function workHandlers(client: ApiClient): Handlers<typeof WORKER_ROUTES> {
   const outcomeHandler = (outcome: Outcome) => (exchange: Exchange, input: JobsInput) =>
     reportOutcomes(client, exchange, input, outcome);
+  const groups = new TakenGroups(client);
   return {
     async "POST /topics/{topic}/groups/{group}/take"(exchange, input) {
       const { group, max, wait_seconds, immediate = null, worker_name } = input;
@@ -72,7 +74,11 @@ export function workHandlers(client: ApiClient): Handlers<typeof WORKER_ROUTES> 
       const poll = identity === null
         ? new LongPoll(client, exchange, immediate, worker_name)
         : new IdentifiedPoll(client, exchange, identity, immediate, worker_name);
-      const response = await poll.take(Math.min(MAX_BATCH, max), longPollMs(wait_seconds));
+      const response = await groups.poll(
+        exchange,
+        input,
+        () => poll.take(Math.min(MAX_BATCH, max), longPollMs(wait_seconds)),
+      );
       const retries = response.retries!;
       return success({
         jobs: response.jobs.map((job) => fieldsOf(job, poll.worker, group, retries)),
