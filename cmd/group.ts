@@ -113,7 +113,11 @@ const remove = defineCommand({
   name: "delete",
   summary: "delete a group and its progress in all partitions",
   details: "The group must have no active members or workers. If a group with the same name\n" +
-    "is created later, it inherits nothing from the deleted group.",
+    "is created later, it inherits nothing from the deleted group.\n" +
+    "\n" +
+    "The group of a queue is refused while its topic exists, because its finished jobs\n" +
+    "would run again. Use `trilog job delete-queue` instead. The jobs of a subscription\n" +
+    "are first cancelled, as that command does.",
   examples: ["trilog group delete billing", "trilog group delete billing --json"],
   positionals: groupName,
   flags: queueFlags,

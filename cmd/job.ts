@@ -15,7 +15,9 @@ import { listResults, resultsFlags, waitFlags, waitForJob } from "../lib/cli/job
 import { logsFlags, showJobLogs } from "../lib/cli/job/job_logs.ts";
 import { findJobs, searchFlags } from "../lib/cli/job/job_search.ts";
 import { signalFlags, signalJob } from "../lib/cli/job/job_signal.ts";
+import { deleteQueueCommand } from "../lib/cli/job/queue_deletion.ts";
 import { defineCommand } from "../lib/terminal/command.ts";
+import { queueFlags } from "../lib/terminal/common_flags.ts";
 
 const group = {
   help: "name of the queue, subscription or work group",
@@ -29,7 +31,7 @@ const list = defineCommand({
   details: "A job's address is TOPIC/PARTITION/OFFSET. A job is ready, delayed (scheduled\n" +
     "for later or waiting for a retry), blocked (waiting for an earlier job with the\n" +
     "same key), running, suspended (waiting for a time, a signal or its children), or\n" +
-    "dead (it will not be retried automatically). A job of a workflow is also marked\n" +
+    "dead (it will not be retried automatically). A job with steps is also marked\n" +
     "as held, stopped or postponed if its workers cannot continue it.",
   examples: [
     "trilog job list senders",
@@ -65,12 +67,12 @@ const search = defineCommand({
 const show = defineCommand({
   name: "show",
   summary: "show a job's message and the errors of its attempts, or its stored result",
-  details: "In a queue with steps, the command also draws the job's timeline, and lists its\n" +
+  details: "For a job with steps, the command also draws the job's timeline, and lists its\n" +
     "parent and its children. In the bars, = is a step, - is a wait, > means that the\n" +
     "wait still lasts, x is a failed attempt, and * is a signal that is not consumed.\n" +
     "A finished job has only its result, unless the queue has a history. The command\n" +
     "then also shows its message, its errors, its timeline and the end of its log.\n" +
-    "An unfinished job of a workflow has its version, its restarts and their state,\n" +
+    "An unfinished job that has begun has its version, its restarts and their state,\n" +
     "its messages at the end, and the reason if it is held, stopped or postponed.",
   examples: ["trilog job show senders mail/0/1234", "trilog job show senders --id welcome-42"],
   positionals: { group, address },
@@ -81,8 +83,8 @@ const show = defineCommand({
 const logs = defineCommand({
   name: "logs",
   summary: "print the log lines of a running or finished job",
-  details: "The queue must have a history (trilog group set GROUP --history TOPIC). Each line\n" +
-    "begins with its time and the number of its attempt.",
+  details: "The queue must have a history, as a new one does (trilog group set GROUP --history\n" +
+    "TOPIC). Each line begins with its time and the number of its attempt.",
   examples: ["trilog job logs hooks hooks/0/1234", "trilog job logs hooks --id order-42"],
   positionals: { group, address },
   flags: logsFlags,
@@ -92,10 +94,10 @@ const logs = defineCommand({
 const wait = defineCommand({
   name: "wait",
   summary: "wait for a job, and print its result",
-  details: "The queue must keep results (trilog group set GROUP --keep-results 1h). A text is\n" +
-    "printed as it is, and any other value as JSON. The command fails if the job is\n" +
-    "dead, cancelled, expired or lost, if it is unknown, or if its result is no longer\n" +
-    "stored. The wait continues while servers fail.",
+  details: "The queue must keep results, as a new one does (trilog group set GROUP\n" +
+    "--keep-results 1h). A text is printed as it is, and any other value as JSON. The\n" +
+    "command fails if the job is dead, cancelled, expired or lost, if it is unknown, or\n" +
+    "if its result is no longer stored. The wait continues while servers fail.",
   examples: [
     "trilog job wait resize --id upload-42 --timeout 1m",
     "trilog job wait resize resize/0/7 --progress",
@@ -107,7 +109,7 @@ const wait = defineCommand({
 
 const signal = defineCommand({
   name: "signal",
-  summary: "send a signal to a job of a queue with steps",
+  summary: "send a signal to a job of a queue",
   details: "The signal is stored, so the job need not be waiting for it yet. If the job has a\n" +
     "signal of this name that it has not consumed, that one stays and nothing is sent.\n" +
     "With --signal-id, the signal queues behind that one instead, and a repetition of\n" +
@@ -172,7 +174,7 @@ const rerun = defineCommand({
 const cancel = defineCommand({
   name: "cancel",
   summary: "cancel jobs, so that they count as finished and do not run",
-  details: "If a running job of a workflow with a version has begun a step or passed a wait,\n" +
+  details: "If a running job whose worker has a version has begun a step or passed a wait,\n" +
     "it is marked as cancelling, and ends once its running steps are stored or have\n" +
     "timed out. Its clean-up messages, and a new job with its id, wait for that.\n" +
     "Any other running job is aborted when its worker next renews the job's lease, and\n" +
@@ -189,11 +191,24 @@ const cancel = defineCommand({
   run: cancelJobs,
 });
 
+const deleteQueue = defineCommand({
+  name: "delete-queue",
+  summary: "delete a queue with its jobs, results, schedules and history",
+  details: "The queue must have no workers. The jobs that owe a clean-up message or an outcome\n" +
+    "are cancelled first, for up to ten seconds, and a warning says if some were left.\n" +
+    "The history is deleted only if its topics have their default names. If the command\n" +
+    "is interrupted, run it again. To delete a subscription, use `trilog group delete`.",
+  examples: ["trilog job delete-queue mail", "trilog job delete-queue mail --json"],
+  positionals: { queue: { help: "name of the queue", completion: "group" } },
+  flags: queueFlags,
+  run: deleteQueueCommand,
+});
+
 export const command = defineCommand({
   name: "job",
   summary: "list, find, show, await, signal, retry and cancel the jobs of a queue",
   details: "GROUP is the name of a queue. It may also name a subscription, as EVENT.NAME, or\n" +
     "any other work group.",
   examples: ["trilog job list senders --state dead", "trilog job retry senders mail/0/1234"],
-  subcommands: [list, search, show, logs, wait, signal, results, retry, rerun, cancel],
+  subcommands: [list, search, show, logs, wait, signal, results, retry, rerun, cancel, deleteQueue],
 });

@@ -17,7 +17,7 @@ import {
 import { reportedWarning } from "../../client/jobs/reported_children.ts";
 import { staleRetryWarning } from "../../client/jobs/superseded.ts";
 import { warningsInQueueTerms } from "../../client/queues/queue_lookup.ts";
-import { deleteWork } from "../../client/jobs/work_group_deletion.ts";
+import { deleteGroupAlone } from "../../client/queues/queue_deletion.ts";
 import {
   describeWork,
   jobCountsOf,
@@ -29,6 +29,7 @@ import {
   workGroups,
 } from "../../client/jobs/work_groups.ts";
 import { withTopicRetention } from "../../client/jobs/group_configuration.ts";
+import { TopicAdmin } from "../../client/topic_admin.ts";
 import { topicsOfHistory } from "../../protocol/jobs/work_features.ts";
 import {
   displayGroupName,
@@ -102,7 +103,7 @@ export function describeGroup(
       const letters = workGroup.settings.deadLetters === null
         ? []
         : await deadLetterLagOf(client, workGroup.group, REQUEST_TIMEOUT_MS);
-      const versions = workGroup.settings.workflow
+      const versions = workGroup.settings.steps
         ? await readVersions(client, workGroup.group)
         : null;
       const object = {
@@ -180,16 +181,22 @@ export function deleteGroup(
     const settings = await settingsOfWork(client, workName(group)).catch(
       ignoreBecause("the deletion reports the same failure", null),
     );
-    if (!await deleteWork(client, workName(group))) {
+    const warn = (warning: string) => printError(output.terminal, `warning: ${warning}`);
+    if (!await deleteGroupAlone(client, workName(group), warn)) {
       const request = { requestId: newRequestId(), group: storedName(group) };
       await client.managers.request(deleteGroupMethod, request, REQUEST_TIMEOUT_MS);
     }
     await printResult(output, { group }, `deleted group ${group}`);
-    const history = topicsOfHistory(settings?.history);
+    // `topic delete` has removed the history of a queue already.
+    const named = topicsOfHistory(settings?.history);
+    const history = named.length === 0 ? [] : await new TopicAdmin(client).list(named).then(
+      (topics) => topics.map(({ name }) => name),
+      ignoreBecause("the group is deleted, and the list only serves a warning", named),
+    );
     if (history.length > 0) {
       const warning = `the history of ${group} remains. Unless you or another group still need ` +
         `it, run \`${deletionCommand(client, history)}\``;
-      printError(output.terminal, `warning: ${warning}`);
+      warn(warning);
     }
     return 0;
   });

@@ -36,7 +36,7 @@ export const rerunFlags = {
   cancelOriginals: {
     type: "boolean",
     help:
-      "cancel dead originals with their children, and pass on their signals, as a workflow does",
+      "cancel dead originals with their children, and pass on their signals, as a queue always does",
   },
   ...skipReportedFlag,
   ...queueFlags,

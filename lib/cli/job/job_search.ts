@@ -125,8 +125,8 @@ export function findJobs(
 /** Returns a job with the fields of the library's `FoundJob`, and more. The input is only in `value`. */
 export function jsonLine(job: SearchedJob): string {
   const { restarts, obstacle } = job;
-  const ofWorkflow = { ...restarts > 0 && { restarts }, ...obstacle && { obstacle } };
-  const found = { ...publicJobOf(job), data: undefined, result: resultJsonOf(job), ...ofWorkflow };
+  const ofSteps = { ...restarts > 0 && { restarts }, ...obstacle && { obstacle } };
+  const found = { ...publicJobOf(job), data: undefined, result: resultJsonOf(job), ...ofSteps };
   return withoutControls(serializeJson(jobObject(found)));
 }
 

@@ -79,7 +79,7 @@ export const produceFlags = {
   uniqueFor: {
     type: "duration",
     help:
-      "how long the id is remembered after the job is due, or in a workflow after it has finished; the default is 1h",
+      "how long a queue remembers the id after the job has finished, or another topic after it is due; the default is 1h",
   },
   linger: {
     type: "duration",

@@ -12,6 +12,7 @@ import type { ClientOptions } from "../../client/client_options.ts";
 import type { QueueFlags } from "../../terminal/common_flags.ts";
 import { printError, type Terminal } from "../../terminal/terminal.ts";
 import { clientAccess } from "../credentials/caller.ts";
+import { defaultHistoryTopic } from "../../client/jobs/feature_options.ts";
 import { argumentWord } from "../../base/text/shell_words.ts";
 
 /** How long a command waits without a response before it prints what it is waiting for. */
@@ -87,9 +88,18 @@ export function reportOutages(client: Client, terminal: Terminal): Timer {
   });
 }
 
-/** Returns a line to paste. It names the cluster, because the default one may have the same topics. */
+/**
+ * Returns a line to paste. It names the cluster, because the default one may have the same topics.
+ * A history comes before its queue, whose deletion would otherwise make the history's command fail.
+ */
 export function deletionCommand({ managers }: Client, topics: readonly string[]): string {
-  return topics.map((topic) =>
+  const isHistory = (topic: string) =>
+    topics.some((queue) => topic.startsWith(defaultHistoryTopic(queue)));
+  const { history = [], others = [] } = Object.groupBy(
+    topics,
+    (topic) => isHistory(topic) ? "history" : "others",
+  );
+  return [...history, ...others].map((topic) =>
     `trilog topic delete ${argumentWord(topic)} --bootstrap ${managers.bootstrap.join()}`
   ).join(" && ");
 }

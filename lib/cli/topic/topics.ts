@@ -52,6 +52,8 @@ import {
 } from "../shared/managers_client.ts";
 import { withClient } from "../shared/queue_client.ts";
 import { missingTopicReason } from "../../client/connection/missing_topics.ts";
+import { deleteHistory, historyOfQueue } from "./queue_history.ts";
+import { listed } from "../../base/text/listed.ts";
 import { countUnfinishedJobs, jobCountText } from "./unfinished_jobs.ts";
 
 const autoCreate = {
@@ -241,14 +243,20 @@ export async function deleteTopic(
 ): Promise<void> {
   // This client does not connect first, so only the count's own time limit applies.
   const client = Client.unconnected({ bootstrap: flags.bootstrap, caller });
-  const count = await countUnfinishedJobs(client, [name]).finally(() => client.close());
+  const [count, history] = await Promise.all([
+    countUnfinishedJobs(client, [name]),
+    historyOfQueue(client, name),
+  ]).finally(() => client.close());
   await callManager(deleteTopicMethod, { requestId: newRequestId(), name });
   await printResult(output, { topic: name }, `deleted topic ${name}`);
-  if ("failure" in count || count.unfinished > 0) {
-    const warning = `this destroyed ${jobCountText(count)}`;
+  const warn = (warning: string) =>
     printError(output.terminal, output.json ? JSON.stringify({ warning }) : `warning: ${warning}`);
-  }
+  if ("failure" in count || count.unfinished > 0) warn(`this destroyed ${jobCountText(count)}`);
+  const deleted = await deleteHistory(callManager, name, history, warn);
   if (output.json) return;
+  if (deleted.length > 0) {
+    printError(output.terminal, `also deleted its history: ${listed(deleted)}`);
+  }
   // An application may create its queue again at once, and then no error reveals the loss.
   const backups = await callManager(backupRoutineMethod, {}, HINT_TIMEOUT_MS).catch(
     ignoreBecause("it only serves a hint", null),

@@ -2,9 +2,11 @@
 
 import { sentenceOf, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { sentence } from "../../base/text/sentence.ts";
+import { limitedOf } from "../connection/request_limit.ts";
 import { ownHistoryTopics } from "../jobs/group_configuration.ts";
 import { BaseQueue } from "../queues/base_queue.ts";
 import type { QueueAccess } from "../queues/queue_access.ts";
+import { deleteGroupAlone } from "../queues/queue_deletion.ts";
 import { type EventSource, topicsOfGroup } from "../queues/queue_setup.ts";
 import type { QueueOptions } from "../queues/queue_types.ts";
 import type { Stored } from "../workflows/step_types.ts";
@@ -43,7 +45,8 @@ export class Subscription<
   /**
    * Deletes the subscription with its jobs, results and history, and returns whether it existed. The
    * event and its other subscriptions remain, and this client's `publish` no longer creates this one.
-   * Rejects with `group_not_empty` while it has workers.
+   * It first cancels its jobs as `queue.delete` does. Rejects with `group_not_empty` while it has
+   * workers.
    */
   delete(): Promise<boolean> {
     return this.deleteParts().catch((thrown) =>
@@ -61,7 +64,7 @@ export class Subscription<
         toTrilogError(thrown).code === "no_such_group" ? undefined : Promise.reject(thrown),
     );
     // The group comes first, because its workers may refuse the deletion.
-    const existed = await client.jobs(name).delete();
+    const existed = await deleteGroupAlone(limitedOf(client), name, this.surroundings.warn);
     this.declarations.delete(name);
     setup.reset();
     const topics = ownHistoryTopics(name, history);

@@ -1,7 +1,6 @@
 /** A queue joins a topic and its work group under one name. */
 
-import { sentenceOf, toTrilogError, TrilogError } from "../../base/errors.ts";
-import { sentence } from "../../base/text/sentence.ts";
+import { TrilogError } from "../../base/errors.ts";
 import { recordDeclaration } from "./declared_queues.ts";
 import type { QueueAccess } from "./queue_access.ts";
 import { ChildJob } from "../workflows/child_job.ts";
@@ -11,14 +10,13 @@ import { callDeadlineOf, splitOptions } from "../jobs/call_deadlines.ts";
 import { encodeJob } from "../jobs/enqueue.ts";
 import type { DeadlineOptions, EnqueueOptions } from "../jobs/enqueue_options.ts";
 import { parseJobAddress } from "../../protocol/jobs/job_address.ts";
-import { ownHistoryTopics } from "../jobs/group_configuration.ts";
 import type { AddedJob } from "../jobs/job_handle.ts";
 import { jsonOf, validated } from "../jobs/job_json.ts";
 import { TopicSchedules } from "../jobs/schedules.ts";
-import { isGroupGone } from "../jobs/work_group_deletion.ts";
 import { requireKnownOptions } from "../options.ts";
 import { AddManyError, checkingRequests, type RowSending, sendInChunks } from "./queue_batches.ts";
 import { requireNoEventNamed } from "../events/declarations.ts";
+import { deleteQueue } from "./queue_deletion.ts";
 import { encodeInputWithin } from "./queue_input.ts";
 import type { AddOptions, JobToAdd, QueueOptions, QueueSchedules } from "./queue_types.ts";
 import type { SendOptions, Stored } from "../workflows/step_types.ts";
@@ -210,51 +208,17 @@ export class Queue<
 
   /**
    * Deletes the queue with its jobs, results and schedules, and returns whether it existed. Its
-   * history is deleted too, if the topics have their default names. Rejects with `group_not_empty`
-   * while it has workers, and with `invalid_argument` if its work group also reads another topic.
-   * After `outcome_unknown`, only a part may be deleted, so call it again.
+   * history is deleted too, if the topics have their default names. It first spends up to ten seconds
+   * cancelling the jobs that owe a clean-up message or an outcome, and warns if some are left.
+   *
+   * Rejects with `group_not_empty` while the queue has workers, and with `invalid_argument` if its
+   * work group also reads another topic. After `outcome_unknown`, only a part may be deleted, so call
+   * it again.
    */
   delete(): Promise<boolean> {
-    return this.deleteParts().catch((thrown) =>
-      Promise.reject(this.setup.ownError(thrown, "delete"))
-    );
-  }
-
-  /** Deletes the topic, the history and the group, in this order. */
-  private async deleteParts(): Promise<boolean> {
-    const { client, name } = this;
-    const group = client.jobs(name);
-    const { workers, topics, settings } = await group.describe().catch((thrown) => {
-      if (toTrilogError(thrown).code !== "no_such_group") throw thrown;
-      return { workers: [], topics: [], settings: null };
-    });
-    // If the group also read other topics, deleting it would make their finished jobs run again.
-    this.setup.requireNoOtherTopic("delete", topics);
-    if (workers.length > 0) {
-      const reason =
-        "stop its workers first. A dead worker counts as running until its lease expires";
-      throw new TrilogError("group_not_empty", `Cannot delete queue ${name}: ${reason}`);
-    }
-    // Delete the topic first. If it remained without its group, the finished jobs could run again.
-    const hadTopic = await client.deleteTopic(name);
-    this.setup.reset();
-    // Delete the group last, because a repeated call finds the history's topics in its settings.
-    const deleteRest = async () => {
-      for (const topic of ownHistoryTopics(name, settings?.history)) {
-        await client.deleteTopic(topic);
-      }
-      return await group.delete();
-    };
-    const hadGroup = await deleteRest().catch((thrown) => {
-      if (!hadTopic) throw thrown;
-      if (isGroupGone(thrown)) return true;
-      const rest = settings?.history ? "settings and its history" : "settings";
-      const failure = sentenceOf(toTrilogError(thrown));
-      const reason = sentence`its jobs are deleted, but its ${rest} may remain. ${failure}`;
-      const message = sentence`Cannot finish the deletion of queue ${name}: ${reason}`;
-      throw new TrilogError("outcome_unknown", message, { cause: thrown });
-    });
-    return hadGroup || hadTopic;
+    return deleteQueue(limitedOf(this.client), this.name, this.surroundings.warn)
+      .catch((thrown) => Promise.reject(this.setup.ownError(thrown, "delete")))
+      .finally(() => this.setup.reset());
   }
 
   /** Validates an input, and returns its JSON text. */

@@ -101,6 +101,8 @@ const ROUTE_FLAGS: { readonly [Name in RouteName]?: RouteFlags } = {
   "POST /groups/{group}/jobs/retry": BULK,
   "POST /groups/{group}/jobs/cancel": BULK,
   "POST /groups/{group}/rerun": BULK,
+  "DELETE /groups/{group}": BULK,
+  "DELETE /queues/{group}": BULK,
 };
 
 export class HttpApi extends HttpRouter {

@@ -121,9 +121,7 @@ export class Access implements UserDirectory {
   allows(principal: Principal, permission: Permission, topic: string): boolean {
     if (principal.kind === "peer" || principal.kind === "client") return true;
     if (principal.kind === "anonymous") return !this.required;
-    return this.grantsOf(principal.name).some((grant) =>
-      includes(grant.right, permission) && !isKeyGrant(grant) && covers(grant.topics, topic)
-    );
+    return grantsAllow(this.grantsOf(principal.name), permission, topic);
   }
 
   /** Throws like {@link authorize} unless the caller has the permission for at least one topic. */
@@ -221,6 +219,16 @@ const verbs: Readonly<Record<Permission, string>> = {
   consume: "consume",
   admin: "administer",
 };
+
+export function grantsAllow(
+  grants: readonly Grant[],
+  permission: Permission,
+  topic: string,
+): boolean {
+  return grants.some((grant) =>
+    includes(grant.right, permission) && !isKeyGrant(grant) && covers(grant.topics, topic)
+  );
+}
 
 function includes(granted: Permission, needed: Permission): boolean {
   return granted === needed || granted === "admin" ||

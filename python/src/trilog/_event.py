@@ -10,7 +10,15 @@ from ._deadline import within
 from ._definition import Definition, require_no_queue, topics_of_group
 from ._errors import TrilogError, invalid, sentence_of
 from ._options import AddOptions, Duration, Fields, Settings, fields_of, message_of
-from ._queue import AsyncManagedQueue, BaseQueue, ManagedQueue, ensure_deleted, own_history_topics
+from ._queue import (
+    BULK_TIMEOUT,
+    AsyncManagedQueue,
+    BaseQueue,
+    ManagedQueue,
+    ensure_deleted,
+    log_warnings,
+    own_history_topics,
+)
 from ._records import Input, Output
 from ._requests import Operation, Request, addition, change
 from ._sentences import sentence
@@ -230,7 +238,8 @@ def _delete_parts(subscription: Definition, event: EventDefinition) -> Operation
         group = yield Request("GET", subscription.group_path())
         history = own_history_topics(subscription.name, group)
         # The group comes first, because its workers may refuse the deletion.
-        yield change("DELETE", subscription.group_path())
+        response = yield change("DELETE", subscription.group_path(), None, BULK_TIMEOUT)
+        log_warnings(response)
     except TrilogError as error:
         if error.code != "no_such_group":
             raise

@@ -203,7 +203,7 @@ const obstacle = record("JobObstacle", {
 
 export const obstacleField = optional(
   obstacle,
-  "Why the workers of a workflow cannot continue the job. It is absent if they can.",
+  "Why the workers cannot continue the job. It is absent if they can.",
 );
 
 export const listedJob = record("Job", {
@@ -355,9 +355,16 @@ export const GROUP_ROUTES = {
   "DELETE /groups/{group}": {
     operation: "deleteGroup",
     effect: COORDINATOR_CHANGE,
-    does: "delete a work group that has no workers, with its progress",
+    does: "delete a work group that has no workers, unless it is a queue whose topic exists",
     path,
-    answers: confirmation,
+    answers: { ...confirmation, warnings },
+  },
+  "DELETE /queues/{group}": {
+    operation: "deleteQueue",
+    effect: COORDINATOR_CHANGE,
+    does: "cancel the jobs of a queue that has no workers, and delete it with its history",
+    path,
+    answers: { ...confirmation, warnings },
   },
   "POST /groups/{group}/pause": {
     operation: "pauseGroup",
@@ -388,7 +395,7 @@ export const GROUP_ROUTES = {
   "GET /groups/{group}/versions": {
     operation: "countJobVersions",
     effect: READ,
-    does: "count the unfinished jobs of a workflow by version, and those that cannot continue",
+    does: "count the unfinished jobs of a queue by version, and those that cannot continue",
     path,
     answers: {
       versions: required(

@@ -78,8 +78,8 @@ const messageFields = {
   expires_in_seconds: optional(delay, "The job is skipped once it has been due for this long."),
   unique_for_seconds: optional(
     delay,
-    "How long the id lasts (default: 1 h). A workflow counts from the end of the job, and a " +
-      "plain queue from the time at which the job is due.",
+    "How long the id lasts (default: 1 h). A queue counts from the end of the job, and " +
+      "any other topic from the time at which the job is due.",
   ),
 };
 const needs = { unique_for_seconds: "id" };

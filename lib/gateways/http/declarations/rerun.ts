@@ -65,7 +65,7 @@ export const RERUN_ROUTES = {
       ),
       cancel_originals: optional(
         flag,
-        "Whether a dead original is cancelled with its children, and passes on its signals, as in a workflow.",
+        "Whether a dead original is cancelled with its children, and passes on its signals. A queue always does that.",
       ),
       skip_reported: skipReported,
     },

@@ -22,7 +22,7 @@ const settings = {
   retention_seconds: optional(seconds(), RETENTION_TIME),
   retention_bytes: optional(whole, RETENTION_SIZE),
   max_message_bytes: optional(messageSize, MESSAGE_SIZE),
-  hold_ids: optional(flag, `${HOLD_IDS} A workflow sets it.`),
+  hold_ids: optional(flag, `${HOLD_IDS} A queue sets it.`),
 };
 
 export const topicDetails = {

@@ -20,8 +20,9 @@ import type {
 } from "../../../client/jobs/job_types.ts";
 import { readVersions } from "../../../client/jobs/version_summary.ts";
 import { warningsInQueueTerms } from "../../../client/queues/queue_lookup.ts";
-import { byTopicPartition, noSuchWorkGroup } from "../../../protocol/mod.ts";
+import { byTopicPartition } from "../../../protocol/mod.ts";
 import { callerClient } from "./caller_client.ts";
+import { deletionHandlers } from "./deletion_routes.ts";
 import type { InputOf } from "../schema/declaration.ts";
 import type { GROUP_ROUTES } from "../declarations/groups.ts";
 import type { ApiClient, Exchange, Handlers } from "../exchange.ts";
@@ -83,10 +84,7 @@ export function groupHandlers(client: ApiClient): Handlers<typeof GROUP_ROUTES> 
         ...await warningsFor(client, exchange)(warnings),
       });
     },
-    async "DELETE /groups/{group}"(exchange, { group }) {
-      if (!await jobsOf(exchange, group).delete()) throw noSuchWorkGroup(group);
-      return success({ message: `Group ${group} deleted` });
-    },
+    ...deletionHandlers(client),
     async "POST /groups/{group}/pause"(exchange, { group }) {
       await jobsOf(exchange, group).pause();
       return success({ message: `Group ${group} paused` });

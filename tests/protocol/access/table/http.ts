@@ -137,6 +137,9 @@ const jobRows: readonly Row[] = [
   groupRow("GET /groups/{group}"),
   groupRow("PUT /groups/{group}", { retries: 3 }),
   groupRow("DELETE /groups/{group}"),
+  row("admin scratch", "DELETE /queues/{group}", async (user) => ({
+    group: await objects.scratchTopic(user),
+  }), { note: "also the topics of the queue's history" }),
   groupRow("POST /groups/{group}/pause"),
   groupRow("POST /groups/{group}/resume"),
   row(CONSUME, "GET /groups/{group}/keys", async (user) => {

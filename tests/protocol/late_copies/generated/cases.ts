@@ -112,6 +112,8 @@ const createGroup = send(
   (_: Stage, name: string) => ({ topics: [name], retries: 1, steps: true }),
 );
 const createQueue = all(createTopic, createGroup);
+/** The group of a queue cannot be deleted on its own, so this one reads no topic. */
+const createIdleGroup = send("PUT /groups/{group}", { retries: 1 });
 const deleteGroup = send(protocol.deleteWorkMethod);
 const pause = send(protocol.pauseWorkMethod, { isPaused: true });
 const resume = send(protocol.pauseWorkMethod, { isPaused: false });
@@ -158,6 +160,18 @@ const groupCases = [
   cases(
     { prepare: createQueue, reverse: createGroup, observe: group, inVain: [nothing, createQueue] },
     [protocol.deleteWorkMethod],
+  ),
+  cases(
+    { prepare: createQueue, reverse: createQueue, observe: group, inVain: [nothing, createQueue] },
+    ["DELETE /queues/{group}"],
+  ),
+  cases(
+    {
+      prepare: createIdleGroup,
+      reverse: createIdleGroup,
+      observe: group,
+      inVain: [nothing, createIdleGroup],
+    },
     ["DELETE /groups/{group}"],
   ),
   cases({ prepare: createQueue, reverse: resume, observe: group, inVain: [nothing, createQueue] }, [
