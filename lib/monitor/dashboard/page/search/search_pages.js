@@ -78,7 +78,7 @@ export function bulkRerunOf({ group: _, ...filter }, { jobs, startedMs }) {
   if (ended.length === 0 || Object.keys(filter).length === 0 || "address" in filter) return null;
   const newestMs = ended.reduce((newest, { time }) => Math.max(newest, Date.parse(time)), 0);
   const groups = [...Map.groupBy(ended, ({ group }) => group)];
-  // `until` dates a dead job by when it was added. Older servers know no other bound.
+  // `until` dates a dead job by when it was added.
   const endMs = Math.min(startedMs, Date.parse(filter.ended_until) || Infinity);
   const isByEnd = "ended_since" in filter || "ended_until" in filter;
   return {
