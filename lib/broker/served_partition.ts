@@ -64,6 +64,8 @@ export class ServedPartition extends ServedReplica {
   isUntilDone: () => boolean = () => false;
   /** Returns whether the topic has the option `--hold-ids`, according to the latest assignments. */
   holdsIds: () => boolean = () => false;
+  /** Returns whether the topic has had a subscription, according to the latest assignments. */
+  isEvent: () => boolean = () => false;
   /** Returns the topic's retention limits from the latest assignments. */
   retention: () => RetentionSettings = () => NO_RETENTION_LIMITS;
   /** Returns whether a restore is writing to the topic, according to the latest assignments. */

@@ -8,7 +8,7 @@
 import { concatBytes } from "../base/encoding/bytes.ts";
 import * as t from "../base/encoding/codec.ts";
 import { TrilogError } from "../base/errors.ts";
-import { levelOf } from "../base/levels.ts";
+import { levelOf, VALUELESS_RESULTS_LEVEL } from "../base/levels.ts";
 import {
   ADDED_PARTITIONS_LEVEL,
   ADMITTED_BACKLOG_LEVEL,
@@ -60,6 +60,7 @@ import { longestLeaseMs, type SharePartition, type WorkGroup } from "./jobs/tabl
 import { WorkTable } from "./jobs/table/work_table.ts";
 import type { StoredResult } from "./jobs/results/group_results.ts";
 import { restoreResults } from "./jobs/results/result_backups.ts";
+import { keepsValues, resultLifetimeMs } from "./jobs/results/result_lifetime.ts";
 import { ResultTable } from "./jobs/results/result_table.ts";
 import { CoordinatorOutbox } from "./workflows/outbox/outbox.ts";
 import { removeRecords } from "./workflows/endings.ts";
@@ -121,8 +122,21 @@ export class GroupMachine implements StateMachine {
     this.outbox = new CoordinatorOutbox(limits);
   }
 
+  /** Returns how long a group keeps a result, with or without its value. */
   keepResultsMs(group: string): number {
-    return this.groups.get(group)?.settings.keepResultsMs ?? 0;
+    const settings = this.groups.get(group)?.settings;
+    return settings === undefined ? 0 : resultLifetimeMs(settings);
+  }
+
+  keepsValues(group: string): boolean {
+    const settings = this.groups.get(group)?.settings;
+    return settings !== undefined && keepsValues(settings);
+  }
+
+  /** Returns whether a group needs the values of its jobs, for their results or for their parents. */
+  wantsValues(group: string): boolean {
+    return this.keepsValues(group) || (!this.records.isEmpty &&
+      this.sharePartitionsOf(group).some(({ number }) => this.records.of(number)?.childCount));
   }
 
   group(name: string): WorkGroup | undefined {
@@ -626,7 +640,11 @@ export class GroupMachine implements StateMachine {
       for (const { table } of sharePartitions.values()) table.extendBacklog(table.next);
     }
     const results = this.results.of(name);
-    this.results.setKept(name, (settings.keepResultsMs ?? 0) > 0);
+    const keepsOutcomes = settings.steps && levelOf(context) >= VALUELESS_RESULTS_LEVEL;
+    this.results.setKept(name, keepsValues(settings) || keepsOutcomes);
+    if (before && keepsValues(before.settings) && !keepsValues(settings)) {
+      this.results.of(name)?.removeValues();
+    }
     if (settings.history?.topic !== before?.settings.history?.topic) {
       const hasEndings = results === undefined
         ? this.sharePartitionsOf(name).some(({ table }) => table.next > 0)

@@ -5,6 +5,7 @@
  */
 
 import * as t from "../base/encoding/codec.ts";
+import { EVENT_IDS_LEVEL } from "../base/levels.ts";
 import { method, partitionFields, readMethod, type ResponseOf } from "./method.ts";
 import { FORWARDED, harmlessBecause, unprotected } from "../base/requests/effects.ts";
 
@@ -138,7 +139,18 @@ export const finishedInQueueMethod: typeof finishedRangesMethod = {
 };
 
 /**
- * Returns the ids that have an unfinished rerun in a queue, as hashes. With `isBehind`, the rerun of
+ * Like {@link finishedInQueueMethod}, for all subscriptions of an event in this coordinator partition,
+ * and for a queue with the event's name. `groups` names them.
+ */
+export const finishedInEventMethod = readMethod(
+  "groups.finished_in_event",
+  { ...partitionFields, partitionRef, from: t.whole, to: t.whole },
+  { bounds: t.nullable(t.list(t.whole)), next: t.nullable(t.whole), groups: t.list(t.name) },
+  { since: EVENT_IDS_LEVEL, act: "hold the ids of an event" },
+);
+
+/**
+ * Returns the ids that have an unfinished rerun in a group, as hashes. With `isBehind`, the rerun of
  * a cancelled job may be missing, because the scan has not reached it. Only servers may call it.
  */
 export const rerunIdsMethod = readMethod(

@@ -9,7 +9,7 @@ export const jobSupplyMutants: readonly Mutant[] = [
   {
     name: "prefetched-job-loses-an-attempt",
     file: `${CODE}/dispatch/job_picker.ts`,
-    find: 'isImmediate ? "lease" : "prefetch"',
+    find: 'jobs.length < immediate ? "lease" : "prefetch"',
     put: '"lease"',
     breaks: "Jobs that never started die with a poison job.",
     killers: [`${TESTS}/suspects_test.ts`],

@@ -51,7 +51,8 @@ import { sqsDeliveryMutants } from "./sqs_delivery.ts";
 import { sqsWireMutants } from "./sqs_wire.ts";
 import { storageMutants } from "./storage.ts";
 import { requestPathMutants } from "./request_path.ts";
-import { earlyDeliveryMutants } from "./early_delivery.ts";
+import { jobWorkerMutants } from "./job_workers.ts";
+import { earlyAdoptionMutants } from "./early_adoption.ts";
 import { stepLimitMutants } from "./step_limits.ts";
 import { storeMutants } from "./store.ts";
 import { storeHttpMutants } from "./store_http.ts";
@@ -91,7 +92,8 @@ export const MUTANTS: readonly Mutant[] = [
   ...permissionMutants,
   ...restMutants,
   ...stepLimitMutants,
-  ...earlyDeliveryMutants,
+  ...earlyAdoptionMutants,
+  ...jobWorkerMutants,
   ...storeMutants,
   ...storeHttpMutants,
   ...sqsWireMutants,

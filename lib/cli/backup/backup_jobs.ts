@@ -97,7 +97,8 @@ export async function withErrorsAndResults(
     const failures = await unlessDeleted(readFailures(context.client, { group, topic, partition }));
     return { ...state, failures: failures ?? [] };
   });
-  const results = settings.keepResultsMs
+  // A group with steps has the ids and outcomes of its jobs even if it keeps no values.
+  const results = settings.keepResultsMs || settings.steps
     ? await unlessDeleted(readResults(context, group, sharePartitions))
     : null;
   return { group, settings, sharePartitions, results: results ?? undefined };

@@ -9,6 +9,7 @@ import {
   backupRoutineMethod,
   compactionOf,
   deleteTopicMethod,
+  EVENT_TOPIC,
   HOLD_IDS,
   holdsIds,
   isUntilDone,
@@ -27,12 +28,13 @@ import {
 import type { Caller } from "../../consensus/net/rpc_client.ts";
 import { Client } from "../../client/client.ts";
 import { optionsOfNewTopic, retentionOfNewTopic } from "../../client/topic_admin.ts";
-import { changeTopic } from "../../client/topic_changes.ts";
+import { changeTopic, type TopicChange } from "../../client/topic_changes.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import type { QueueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
 import { right, tableLines } from "../../terminal/table.ts";
 import { jobIdWarning } from "./job_id_warning.ts";
+import { changeWithoutHold, mayLiftHold } from "./lifted_hold.ts";
 import { undeleteAdvice } from "../../client/queues/queue_setup.ts";
 import { printError, printResult, printResults } from "../../terminal/terminal.ts";
 import {
@@ -169,7 +171,9 @@ export const alterFlags = {
     type: "integer",
     min: 1,
     max: limits.topicPartitions,
-    help: "new number of partitions, which can only be increased",
+    help:
+      "new number of partitions, which can only be increased; a queue or an event must have no " +
+      "unfinished jobs",
   },
   retentionBytes: {
     type: "size",
@@ -225,7 +229,10 @@ export async function alterTopic(
   }
   const warning = partitions === null ? null : await jobIdWarning(flags, name, partitions);
   const change = { name, partitions, retentionBytes, retentionMs, options };
-  await changeTopic(callManager, newRequestId, change);
+  const send = (one: TopicChange) => changeTopic(callManager, newRequestId, one);
+  const liftsHold = partitions !== null && holdsIds(await readOptions(callManager, name)) &&
+    await mayLiftHold(flags, name, partitions);
+  await (liftsHold ? changeWithoutHold(change, send) : send(change));
   if (warning !== null) printError(output.terminal, warning);
   const topic = await readTopic(callManager, "alter", name);
   const size = counted(topic.partitions.length, "partition");
@@ -289,7 +296,7 @@ async function readOptions(
 
 function optionLines(options: readonly TopicOption[]): string[] {
   const kafkaOptions = options.filter(({ name }) =>
-    ![AUTO_CREATE, UNTIL_DONE, HOLD_IDS, LARGE_MESSAGES].includes(name) &&
+    ![AUTO_CREATE, UNTIL_DONE, HOLD_IDS, EVENT_TOPIC, LARGE_MESSAGES].includes(name) &&
     !name.startsWith(SQS_OPTION_PREFIX)
   );
   return [

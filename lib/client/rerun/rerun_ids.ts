@@ -78,7 +78,7 @@ function shortened(id: string): string {
 }
 
 /** The groups of a topic share its ids, and two of them may run one job again with the same tag. */
-function groupPartOf(group: string, topic: string | null): string {
+export function groupPartOf(group: string, topic: string | null): string {
   if (group === topic) return "";
   return `~${group.length > MAX_GROUP_LENGTH_IN_ID ? hexOf(idHashOf(group)) : group}`;
 }

@@ -94,6 +94,10 @@ export class WorkEntry implements StepContext, ChangeContext {
     return this.recorder.valueOf(sharePartition, offset);
   }
 
+  get hasMessages(): boolean {
+    return this.sent !== null;
+  }
+
   messagesOf(sharePartition: number, offset: number, delivery: number): readonly SentMessage[] {
     if (this.sent === null) return [];
     return this.sent.get(`${sharePartition}/${offset}/${delivery}`) ?? [];

@@ -217,7 +217,6 @@ export class Leaderships {
       scanBudget: this.scanBudget,
       afterRound: this.options.afterRound,
       observeRounds: this.options.observeRounds,
-      level: () => replica.level,
       barrier: () => replica.mayReadLocally ? Promise.resolve() : replica.readBarrier(),
       valueRoomBytes: () => roomForResults(coordinatorPartition),
       backdatedCommands: (step) => backdatedCommands(replica, step),

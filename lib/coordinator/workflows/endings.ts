@@ -8,6 +8,7 @@ import { DEAD_CHILDREN_LEVEL } from "../../base/stored_levels.ts";
 import type { SentMessage } from "../../protocol/jobs/job_messages.ts";
 import type { ResultOutcome } from "../../protocol/jobs/job_results.ts";
 import type { SharePartition } from "../jobs/table/work_group.ts";
+import { keepsValues } from "../jobs/results/result_lifetime.ts";
 import type { Change } from "../jobs/table/changes.ts";
 import type { JobRange } from "../jobs/table/job_states.ts";
 import { type ChangeContext, changedJob } from "../jobs/table/transitions.ts";
@@ -19,6 +20,7 @@ import { sendAll } from "./step_writes.ts";
 /** What the reports in an entry say about the jobs that they complete. */
 export interface CompletionReports {
   valueOf(sharePartition: number, offset: number): string | null;
+  readonly hasMessages: boolean;
   messagesOf(sharePartition: number, offset: number, delivery: number): readonly SentMessage[];
 }
 
@@ -59,7 +61,10 @@ export function recordEndings(
   const { kind, from, to } = change;
   const state = ENDINGS[kind];
   if (state === undefined) return;
-  const { number, table } = owner;
+  const { group, number, table } = owner;
+  const hasEffects = entry.hasMessages || context.state.records.of(number) !== undefined ||
+    context.state.group(group)!.settings.outcomes !== null;
+  if (!hasEffects) return;
   const isDeath = kind === "reject" || kind === "give_up";
   const cancelsDead = kind === "cancel" && context.level >= DEAD_CHILDREN_LEVEL;
   for (const jobs of table.list(from, to)) {
@@ -164,8 +169,9 @@ function sendOutcome(
   { state, offset, count, attempts, value, successor }: Ending,
   error: string | null,
 ): void {
-  const outcomes = machine.group(group)!.settings.outcomes;
+  const { settings, settings: { outcomes } } = machine.group(group)!;
   if (outcomes === null) return;
+  const result = keepsValues(settings) ? value : null;
   const address = `${topic}/${partition}/${offset}`;
   const id = machine.results.of(group)?.idOf(number, offset)?.id ?? null;
   const fields = {
@@ -181,7 +187,7 @@ function sendOutcome(
       { superseded: true, successor: `${topic}/${partition}/${successor}` },
   };
   // The result is inserted as text, so that its numbers keep their digits.
-  const json = `${JSON.stringify(fields).slice(0, -1)},"result":${value ?? "null"}}`;
+  const json = `${JSON.stringify(fields).slice(0, -1)},"result":${result ?? "null"}}`;
   const content = { key: utf8(id ?? address), value: utf8(json), headers: [] };
   machine.outbox.add({ sender: group, topic: outcomes, ...content, child: null });
 }

@@ -47,6 +47,8 @@ export class PartitionRecords {
   earlyBytes = 0;
   /** The number of jobs that have steps, waits, signals or a version. */
   begunCount = 0;
+  /** The number of jobs that have a parent. */
+  childCount = 0;
   /** The number of jobs that have a stored failure. */
   failedCount = 0;
   /** The number of messages that the ends of the jobs will send. */
@@ -62,6 +64,7 @@ export class PartitionRecords {
     const hasRun = steps.length > 0 || isVersioned(record);
     this.bytes += sign * bytes;
     if (hasRun || signals.length > 0) this.begunCount += sign;
+    if (link !== null) this.childCount += sign;
     if (hasStoredFailure(record)) this.failedCount += sign;
     this.flagSum += sign * (2 * ((interruptedAfter ?? -1) + 1) + Number(record.hasReportedDeath));
     for (const { refuseLate } of steps) if (refuseLate) this.flagSum += sign;

@@ -12,7 +12,7 @@ import type {
   PartitionStatus,
   TopicMetadata,
 } from "../../protocol/mod.ts";
-import { holdsIds, isUntilDone } from "../../protocol/topics/topic_options.ts";
+import { holdsIds, isEventTopic, isUntilDone } from "../../protocol/topics/topic_options.ts";
 import { isProduceOption, raisedLimitOf } from "../../protocol/topics/message_limit.ts";
 import { compactionOf } from "../../protocol/topics/compaction.ts";
 import type { Leader } from "./heartbeats.ts";
@@ -141,6 +141,7 @@ function assignedReplicasOf(
       produceOptions,
       firstOffset: firstOffsets.get(raftGroupId) ?? 0,
       holdsIds: holdsIds(topicOptions.get(topic.name) ?? []),
+      isEvent: isEventTopic(topicOptions.get(topic.name) ?? []),
     }];
   });
 }

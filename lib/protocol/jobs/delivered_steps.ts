@@ -27,7 +27,8 @@ export function answerOf({ kind, value, signal, children }: Entry): string | nul
 
 /** Returns the JSON text of the list of steps that a delivery carries. */
 export function deliveredSteps(record: Entries): string {
-  const ended = record?.steps.filter(({ endedAtMs }) => endedAtMs !== null) ?? [];
+  if (record === undefined) return "[]";
+  const ended = record.steps.filter(({ endedAtMs }) => endedAtMs !== null);
   const texts = ended.map((step) => {
     const { name, kind, error } = step;
     if (error === null) return jsonWith({ name, kind }, "value", answerOf(step));

@@ -16,13 +16,23 @@ import { MANAGERS_CHANGE } from "../../base/requests/effects.ts";
 export const LARGE_MESSAGES = "trilog.large.messages";
 
 /**
- * If this option is `true`, the lifetime of a job id begins when the work group with the name of the
- * topic has finished the job and its reruns.
+ * If this option is `true`, the lifetime of a job id begins when the topic's queue, or each of its
+ * subscriptions, has finished the job and its reruns.
  */
 export const HOLD_IDS = "trilog.hold.ids";
 
 export function holdsIds(options: readonly TopicOption[]): boolean {
   return options.some(({ name, value }) => name === HOLD_IDS && value === "true");
+}
+
+/**
+ * If this option is `true`, the topic has had a subscription. An event without subscriptions holds no
+ * ids, whereas a queue holds them while it waits for its first worker.
+ */
+export const EVENT_TOPIC = "trilog.event";
+
+export function isEventTopic(options: readonly TopicOption[]): boolean {
+  return options.some(({ name, value }) => name === EVENT_TOPIC && value === "true");
 }
 
 const option = t.record({ name: t.token, value: t.text });

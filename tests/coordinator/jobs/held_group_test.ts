@@ -1,26 +1,26 @@
-/** These tests send commands to a group with early delivery just as its coordinator fails over. */
+/** A group that 0.10.0 may have delivered early gets a command just as its coordinator fails over. */
 
 import { assertEquals } from "@std/assert";
-import { namesOf } from "./model/drivers/driver.ts";
-import { JobCluster } from "./model/job_cluster.ts";
-import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
+import { coordinatorPartitionOf } from "../../../lib/client/connection/coordinators.ts";
+import { encodeCommand } from "../../../lib/coordinator/commands.ts";
+import { COORDINATOR_TOPIC } from "../../../lib/protocol/mod.ts";
+import { scenario } from "./results/scenario.ts";
 
-Deno.test("a cancellation that waits for a hold reports its job and frees the id", async () => {
-  const names = namesOf({ isQueue: false });
-  const cluster = await JobCluster.start(1, HIGHEST_LEVEL, names);
-  const { client, virtual } = cluster;
-  const add = () => client.enqueue(names.topic, "x", { id: "a" });
-  const run = async () => {
-    await cluster.createTopic(names.topic, 1);
-    await client.jobs(names.group).configure({ topics: [names.topic] });
-    const early = await cluster.deliverEarly();
+Deno.test("a cancellation that waits for a hold reports its job and frees the id", () =>
+  scenario(async ({ world, client, coordinatorOf, wait }) => {
+    await client.createTopic("mail", { partitions: 1 });
+    await client.jobs("mailers").configure({ topics: ["mail"] });
+    const { machine, replica } = coordinatorOf("mailers").broker
+      .servedReplica(COORDINATOR_TOPIC, coordinatorPartitionOf("mailers"));
+    const settings = { ...machine.group("mailers").settings, earlyDelivery: true };
+    const command = { kind: "set_group", group: "mailers", settings } as const;
+    await replica.propose(encodeCommand(command, replica.raft.term));
+    const add = () => client.enqueue("mail", "x", { id: "a" });
     await add();
-    await cluster.sleep(1_000);
+    await wait(1_000);
     // With this, the hold and the entry together take longer than one attempt of a request.
-    for (const { disk } of virtual.deployment.machines) disk.setSlow(200);
-    early.leader()!.machine.stop("kill");
-    const count = await client.jobs(names.group).cancel({ id: "a" });
-    return [count, (await add()).duplicate];
-  };
-  assertEquals(await virtual.settle(run()), [1, false]);
-});
+    for (const { disk } of world.cluster.deployment.machines) disk.setSlow(200);
+    coordinatorOf("mailers").stop("kill");
+    const count = await client.jobs("mailers").cancel({ id: "a" });
+    assertEquals([count, (await add()).duplicate], [1, false]);
+  }));

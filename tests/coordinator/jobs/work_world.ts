@@ -16,6 +16,7 @@ import { DEFAULT_WORK_SETTINGS } from "../../../lib/coordinator/jobs/work_rules.
 import { ScanBudget } from "../../../lib/coordinator/jobs/dispatch/scan_budget.ts";
 import type { WorkTable } from "../../../lib/coordinator/jobs/table/work_table.ts";
 import type {
+  Delivery,
   JobCounts,
   Outcome,
   WorkJob,
@@ -282,7 +283,7 @@ export class WorkWorld extends VirtualTime {
 }
 
 export function resultOf(
-  { sharePartition, offset, delivery }: WorkJob,
+  { sharePartition, offset, delivery }: Delivery,
   outcome: Outcome,
 ): WorkResult {
   return { sharePartition, offset, delivery, outcome, delayMs: null, error: null };

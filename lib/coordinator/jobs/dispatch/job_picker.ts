@@ -10,8 +10,7 @@
  */
 
 import type { BatchRecord } from "../../../protocol/batch/batch_reader.ts";
-import { EXPIRES_HEADER, PRIORITIES } from "../../../protocol/jobs/work.ts";
-import { timeIn } from "./job_headers.ts";
+import { PRIORITIES } from "../../../protocol/jobs/work.ts";
 import { compareLines, type Line } from "../keys/line.ts";
 import { classesOfQueues, QUEUE_COUNT, QUEUE_KINDS, queueNumber } from "../table/job_states.ts";
 import { needsOwnResponse } from "./message_cache.ts";
@@ -101,14 +100,8 @@ export class JobPicker {
       if (!fits(pending, record, stepBytes)) return;
       rotation.advance(queues, number);
       const job = jobOf(queue.owner.sharePartition, record, isSuspect);
-      const isImmediate = jobs.length < immediate;
-      if (pending.earlyId && isImmediate && mayGoEarly(number, record)) {
-        job.delivery = pending.earlyId;
-      }
-      const kind = job.delivery > 0 ? "early_lease" : isImmediate ? "lease" : "prefetch";
-      this.round.changes.add(job.sharePartition, kind, job.offset, job.offset + 1, {
-        delivery: job.delivery,
-      });
+      const kind = jobs.length < immediate ? "lease" : "prefetch";
+      this.round.changes.add(job.sharePartition, kind, job.offset, job.offset + 1);
       pending.bytes += sizeOfJob(record) + stepBytes;
       jobs.push(job);
       queue.servedAt = servedAt;
@@ -196,9 +189,4 @@ function bringNextLineLast(queues: JobQueue[]): Line | null {
   }
   if (next !== null && nextAt < queues.length - 1) queues.push(...queues.splice(nextAt, 1));
   return next;
-}
-
-/** If the delivery of a job with an expiry date were lost, the job could expire while it runs. */
-function mayGoEarly(number: number, record: BatchRecord): boolean {
-  return (FRESH_QUEUES >>> number & 1) === 1 && !timeIn(record, EXPIRES_HEADER);
 }

@@ -30,8 +30,6 @@ export interface JobRequest {
   /** The jobs that the request has been assigned, and their total size by {@link sizeOfJob}. */
   jobs: AssignedJob[];
   bytes: number;
-  /** The delivery id for the jobs that this round may send early, or 0 if it may send none. */
-  earlyId?: number;
   /** Postpones a due job if the worker must not get it, and returns whether it has done so. */
   postpones?: ((owner: SharePartition, message: BatchRecord, round: Round) => boolean) | null;
 }

@@ -28,8 +28,11 @@ export interface LeasedJob extends Delivery {
   leaseMs: number;
   /** The producer's timestamp, or null if an earlier leader delivered the job. */
   readonly timestampMs: number | null;
-  /** It is null if the group does not have steps, or if an earlier leader delivered the job. */
-  readonly idempotencyKey: string | null;
+  /**
+   * The job's idempotency key, or the job itself until that key is needed. It is null if the group
+   * does not have steps, or if an earlier leader delivered the job.
+   */
+  keySource: string | WorkJob | null;
   /** The JSON text of the progress that the worker has last reported. */
   progress: string | null;
 }
@@ -172,7 +175,7 @@ export class Workers {
    */
   assign(
     receiver: Worker,
-    deliveries: readonly (Delivery & Partial<Pick<LeasedJob, "timestampMs" | "idempotencyKey">>)[],
+    deliveries: readonly (Delivery & Partial<Pick<LeasedJob, "timestampMs" | "keySource">>)[],
     { sinceMs, sequence, leaseMs }: Pick<LeasedJob, "sinceMs" | "sequence" | "leaseMs">,
   ): void {
     if (deliveries.length === 0) return;
@@ -180,7 +183,7 @@ export class Workers {
     const worker = this.recordContact(receiver.key, sinceMs, () => receiver);
     worker.leaseMs = Math.min(worker.leaseMs ?? leaseMs, leaseMs);
     for (const one of deliveries) {
-      const { sharePartition, offset, delivery, timestampMs = null, idempotencyKey = null } = one;
+      const { sharePartition, offset, delivery, timestampMs = null, keySource = null } = one;
       let leases = this.leases.get(sharePartition);
       if (leases === undefined) this.leases.set(sharePartition, leases = new Map());
       const former = leases.get(offset);
@@ -196,7 +199,7 @@ export class Workers {
         isBehindOthers: worker.jobs.size > 0,
         leaseMs,
         timestampMs,
-        idempotencyKey,
+        keySource,
         progress: null,
       };
       leases.set(offset, job);

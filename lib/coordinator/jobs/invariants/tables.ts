@@ -111,7 +111,13 @@ function checkRecords(machine: GroupMachine, owner: SharePartition): number {
     counted.count(record, 1);
     items += 1 + steps.length;
   }
-  const counts = ["begunCount", "failedCount", "endMessageCount", "restartedCount"] as const;
+  const counts = [
+    "begunCount",
+    "childCount",
+    "failedCount",
+    "endMessageCount",
+    "restartedCount",
+  ] as const;
   for (const total of ["bytes", "earlyBytes", ...counts] as const) {
     assert(stored[total] === counted[total], `${total} of a share partition equals its records`);
   }

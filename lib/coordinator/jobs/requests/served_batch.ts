@@ -7,7 +7,7 @@ import type { Delivery, WorkRequest } from "../../../protocol/jobs/work.ts";
 export const servedRequest = t.record({
   worker: t.token,
   sequence: t.whole,
-  /** A `delivery` of 0 stands for the index of the entry. */
+  /** A `delivery` of 0 stands for the index of the entry. Others are early deliveries of 0.10.0. */
   ranges: t.list(
     t.record({ sharePartition: t.whole, from: t.whole, count: t.whole, delivery: t.whole }),
   ),

@@ -148,6 +148,18 @@ export class GroupResults {
     this.compact();
   }
 
+  /** It replaces every single result, so that the order of the index stays that of a snapshot. */
+  removeValues(): void {
+    for (let at = this.head; at < this.results.length; at += 1) {
+      const result = this.results[at]!;
+      if (result.count > 1 || this.isRemoved(result)) continue;
+      const bare = this.results[at] = { ...result, value: null };
+      this.index.remove(result);
+      this.index.add(bare);
+      this.bytes += bytesOfResult(bare) - bytesOfResult(result);
+    }
+  }
+
   countEviction(jobCount: number, timeMs: number): void {
     this.evictedCount = Math.min(this.evictedCount + jobCount, Number.MAX_SAFE_INTEGER);
     this.lastEvictionMs = timeMs;
@@ -236,7 +248,7 @@ export class GroupResults {
     }
     const results = [
       ...this.index.byAddress.get(sharePartition)?.values() ?? [],
-      ...this.ranges.bySharePartition.get(sharePartition)?.toReversed() ?? [],
+      ...this.ranges.of(sharePartition).reverse(),
     ];
     if (results.length === 0) return;
     for (const result of results) this.unlist(result, "deleted");

@@ -96,28 +96,48 @@ export class JobIndex<
   }
 }
 
+/** Removing the oldest of an hour's ranges from one long list would move all the others. */
+const CHUNK_RANGES = 512;
+
 /** Holds records of ranges of jobs, which must not overlap. */
 export class RangeIndex<Item extends IdentifiedJob & { readonly count: number }> {
-  /** The records of each share partition, sorted by offset. No list is empty. */
-  readonly bySharePartition = new Map<number, Item[]>();
+  /** The records of each share partition, sorted by offset, in chunks. No list is empty. */
+  private readonly chunks = new Map<number, Item[][]>();
+
+  /** Returns the records of a share partition, sorted by offset. */
+  of(sharePartition: number): Item[] {
+    return this.chunks.get(sharePartition)?.flat() ?? [];
+  }
 
   get(sharePartition: number, offset: number): Item | undefined {
-    const items = this.bySharePartition.get(sharePartition) ?? [];
+    const chunks = this.chunks.get(sharePartition);
+    const items = chunks?.[chunkOf(chunks, offset)] ?? [];
     const item = items[countUpTo(items, offset) - 1];
     return item !== undefined && offset < item.offset + item.count ? item : undefined;
   }
 
   add(item: Item): void {
-    let items = this.bySharePartition.get(item.sharePartition);
-    if (items === undefined) this.bySharePartition.set(item.sharePartition, items = []);
+    const chunks = this.chunks.get(item.sharePartition);
+    if (chunks === undefined) return void this.chunks.set(item.sharePartition, [[item]]);
+    const at = chunkOf(chunks, item.offset);
+    const items = chunks[at];
     items.splice(countUpTo(items, item.offset), 0, item);
+    if (items.length > CHUNK_RANGES) chunks.splice(at + 1, 0, items.splice(CHUNK_RANGES / 2));
   }
 
   remove(item: Item): void {
-    const items = this.bySharePartition.get(item.sharePartition)!;
+    const chunks = this.chunks.get(item.sharePartition)!;
+    const at = chunkOf(chunks, item.offset);
+    const items = chunks[at];
     items.splice(countUpTo(items, item.offset) - 1, 1);
-    if (items.length === 0) this.bySharePartition.delete(item.sharePartition);
+    if (items.length === 0) chunks.splice(at, 1);
+    if (chunks.length === 0) this.chunks.delete(item.sharePartition);
   }
+}
+
+/** Returns the position of the last chunk that starts at or before an offset, or else 0. */
+function chunkOf(chunks: readonly (readonly IdentifiedJob[])[], offset: number): number {
+  return binarySearch(1, chunks.length, (at) => chunks[at][0].offset > offset) - 1;
 }
 
 /** Returns the number of records that start at or before an offset. */

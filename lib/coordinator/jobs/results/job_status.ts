@@ -14,6 +14,7 @@ import type { SharePartition } from "../table/work_group.ts";
 import { describeJob, type SearchContext } from "../search/job_search.ts";
 import { isOlderThan } from "../retention_time.ts";
 import { bytesOfResult, type GroupResults, type StoredResult } from "./group_results.ts";
+import { resultLifetimeMs } from "./result_lifetime.ts";
 
 export interface StatusContext extends SearchContext {
   /** The results of the group, or undefined if it keeps none. */
@@ -85,7 +86,7 @@ export function statusOf(
 
 export function isExpired(context: StatusContext, { endedAtMs }: StoredResult): boolean {
   const { group: { settings }, nowMs: logMs, trustedMs, timeSteps } = context;
-  return isOlderThan(timeSteps.corrected(endedAtMs), settings.keepResultsMs ?? 0, {
+  return isOlderThan(timeSteps.corrected(endedAtMs), resultLifetimeMs(settings), {
     logMs,
     trustedMs,
   });

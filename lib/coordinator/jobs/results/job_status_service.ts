@@ -22,6 +22,7 @@ import { isExpired, type StatusContext, statusOf, statusWith } from "./job_statu
 import type { JobState } from "../table/job_states.ts";
 import { rerunInPlaceOf } from "../reruns/rerun_lookup.ts";
 import { sentence } from "../../../base/text/sentence.ts";
+import { keepsValues } from "./result_lifetime.ts";
 import { groupNoun } from "../../../protocol/nouns.ts";
 
 export interface StatusLookup {
@@ -61,7 +62,7 @@ export async function awaitStatus(
   for (let result: StoredResult | null = null;;) {
     coordinator.requireRunning();
     const context = current();
-    const keepsResults = context.results !== undefined;
+    const keepsResults = keepsValues(context.group.settings);
     const owner = address && context.group.sharePartitions.get(address.raftGroupId);
     const job = address &&
       (owner

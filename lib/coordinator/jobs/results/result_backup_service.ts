@@ -13,6 +13,7 @@ import {
 import { currentSharePartitions } from "../search/job_search.ts";
 import { idPage, type RestoredResults, resultPage } from "./result_backups.ts";
 import { problemOfJson } from "./result_batch.ts";
+import { keepsValues } from "./result_lifetime.ts";
 import { datesOf, isExpired, type StatusContext } from "./job_status.ts";
 import { sentence, type Text } from "../../../base/text/sentence.ts";
 import { THIS_GROUP } from "../../../protocol/nouns.ts";
@@ -83,6 +84,7 @@ export function restorableResults(
   return {
     results: page.results.map((result) => ({
       ...result,
+      value: keepsValues(group.settings) ? result.value : null,
       sequence: 0,
       sharePartition: sharePartitionOf(result),
       endedAtMs: time.toLogTime(result.endedAtMs, nowMs),

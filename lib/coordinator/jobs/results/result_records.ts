@@ -26,6 +26,7 @@ export interface RecordedState {
   readonly records: RecordTable;
   readonly details: DetailsBuffer;
   keepResultsMs(group: string): number;
+  keepsValues(group: string): boolean;
   /** Called with each new result, before any eviction. It must not change the state. */
   onResult(result: StoredResult, isStored: boolean): void;
 }
@@ -46,7 +47,8 @@ const OUTCOMES: { readonly [Kind in ChangeKind]?: ResultOutcome | null } = {
 };
 /**
  * An entry stores individual results for this many jobs. Further jobs are stored as ranges, unless
- * they have details: an id, a completion, an error or a restart.
+ * they have details: an id, a completion, an error or a restart. In a group that keeps neither
+ * values nor a history, all jobs without details are.
  */
 const MAX_SINGLE_RESULTS = 1_000;
 /** In a longer change, it is faster to sort the jobs that have details than to check each job. */
@@ -173,7 +175,8 @@ export class ResultRecorder {
     const { number } = sharePartition;
     const { failures } = this.state;
     const completions = this.completions?.get(number);
-    const hasRoom = to - from <= this.singlesLeft;
+    const isDetailed = results.cursor !== null || this.state.keepsValues(sharePartition.group);
+    const hasRoom = isDetailed && to - from <= this.singlesLeft;
     if (hasRoom) this.singlesLeft -= to - from;
     if (hasRoom || changedCount <= MAX_CHECKED_JOBS) {
       const singles = [];
@@ -253,7 +256,7 @@ export class ResultRecorder {
       endedAtMs: this.context.timeMs,
       id: openId?.id ?? null,
       attempts,
-      value: completion?.value ?? null,
+      value: completion && this.state.keepsValues(sharePartition.group) ? completion.value : null,
       error: failed ?? null,
       enqueuedAtMs: openId?.enqueuedAtMs ?? completion?.enqueuedAtMs ?? null,
       runMs: completion?.runMs ?? null,

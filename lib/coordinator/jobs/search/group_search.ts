@@ -1,5 +1,6 @@
 /** This module holds what the search of a group's unfinished jobs and that of its results share. */
 
+import { resultLifetimeMs } from "../results/result_lifetime.ts";
 import { displayText } from "../../../base/encoding/bytes.ts";
 import { ID_HEADER } from "../../../protocol/jobs/job_ids.ts";
 import { hasEnded } from "../../../protocol/jobs/job_results.ts";
@@ -177,7 +178,7 @@ function resultsSinceMs({ group, results, time, nowMs }: SearchedContext): numbe
   if (results === undefined) return null;
   const oldestMs = results.oldest?.endedAtMs ?? nowMs;
   const evictedToMs = results.lastEvictionMs && oldestMs;
-  const keptMs = Math.max(0, nowMs - (group.settings.keepResultsMs ?? 0), evictedToMs);
+  const keptMs = Math.max(0, nowMs - resultLifetimeMs(group.settings), evictedToMs);
   if (keptMs > group.createdAtMs || evictedToMs > 0) return Math.ceil(time.toDate(keptMs, nowMs));
   // So young a group lacks results only if it has kept none at first, or for a shorter time.
   const endedJobs = group.sharePartitions.values().reduce(

@@ -1,19 +1,24 @@
 /**
- * This module tells the leaders of a queue's partitions which ids must stay held, and gives the topic of
- * a workflow the option that holds them. See "Job ids" in `../DESIGN.md`.
+ * Coordinators tell the leaders of partitions which ids must stay held, and give the topic of a queue
+ * or an event the option that holds them. See "Job ids" in `../DESIGN.md`.
  */
 
 import { concatBytes } from "../../../base/encoding/bytes.ts";
-import { hashInStem } from "../../../client/rerun/rerun_ids.ts";
+import { EVENT_IDS_LEVEL } from "../../../base/levels.ts";
+import { groupPartOf, hashInStem } from "../../../client/rerun/rerun_ids.ts";
 import { ADMIN_TIMEOUT_MS } from "../../../client/topic_admin.ts";
 import {
-  type ConfigureRequest,
   configureTopicMethod,
+  EVENT_TOPIC,
+  finishedInEventMethod,
   finishedInQueueMethod,
   HOLD_IDS,
   holdsIds,
+  isEventTopic,
   rerunIdsMethod,
 } from "../../../protocol/mod.ts";
+import { queueKindOf } from "../../../protocol/jobs/queue_terms.ts";
+import type { WorkGroup } from "../table/work_group.ts";
 import { finishedRangesPage } from "./finished_ranges.ts";
 import type { GroupCall, JobServiceOptions } from "./group_call.ts";
 import { isBehindReruns } from "../reruns/rerun_horizons.ts";
@@ -30,49 +35,72 @@ export function serveHeldIds({ handle, coordinatorOf }: JobServiceOptions): void
     const readers = { offsets: [], tables: own === undefined ? [] : [own.table] };
     return finishedRangesPage(readers, from, to, machine.limits.pageSpans);
   }, "peers");
+  handle(finishedInEventMethod, async (partition, { partitionRef, from, to }) => {
+    await coordinatorOf(partition);
+    const { machine } = partition;
+    const { topic, raftGroupId } = partitionRef;
+    const holders = machine.allGroups()
+      .filter((group) => group.name.startsWith(topic) && ownTopicOf(group) === topic).toArray();
+    const tables = holders.flatMap((one) => one.sharePartitions.get(raftGroupId)?.table ?? []);
+    // A group that has not followed an added partition yet will read it from its start.
+    const offsets = tables.length < holders.length ? [0] : [];
+    const page = finishedRangesPage({ offsets, tables }, from, to, machine.limits.pageSpans);
+    return { ...page, groups: holders.map(({ name }) => name) };
+  }, "peers");
   handle(rerunIdsMethod, async (partition, { group, from }) => {
     const coordinator = await coordinatorOf(partition);
     const isBehind = await isBehindReruns(coordinator, partition.machine, group);
     const stems = partition.machine.results.of(group)?.stemsOfOpenReruns()
       .drop(from).take(PAGE_STEMS).toArray() ?? [];
     const next = stems.length < PAGE_STEMS ? null : from + PAGE_STEMS;
-    return { idHashes: concatBytes(stems.flatMap(idHashesOfStem)), next, isBehind };
+    const groupPart = groupPartOf(
+      group,
+      partition.machine.sharePartitionsOf(group)[0]?.topic ?? null,
+    );
+    const hashes = stems.flatMap((stem) => idHashesOfStem(stem, groupPart));
+    return { idHashes: concatBytes(hashes), next, isBehind };
   }, "peers");
 }
 
+/** Returns the only topic of a queue or a subscription, or null for any other group. */
+function ownTopicOf({ name, sharePartitions }: WorkGroup): string | null {
+  const topics = sharePartitions.values().map(({ topic }) => topic).toArray();
+  return queueKindOf(name, topics) === null ? null : topics[0];
+}
+
 /** Returns the hashes of the ids to which the stem of a rerun may belong. */
-function idHashesOfStem(stem: string): Uint8Array[] {
-  const hash = hashInStem(stem);
-  return hash === null ? [idHashOf(stem)] : [idHashOf(stem), Uint8Array.fromHex(hash)];
+function idHashesOfStem(stem: string, groupPart: string): Uint8Array[] {
+  const base = stem.endsWith(groupPart) ? stem.slice(0, stem.length - groupPart.length) : stem;
+  const hash = hashInStem(base);
+  return hash === null ? [idHashOf(base)] : [idHashOf(base), Uint8Array.fromHex(hash)];
 }
 
 /**
- * Makes the topic of a queue hold ids exactly if a request has left the queue a workflow. The
- * coordinator does this, because the application's user may lack the permission to alter a topic.
+ * Makes the topic of a queue or a subscription with steps hold ids. The coordinator does this, because
+ * the application's user may lack the permission to alter a topic.
  */
-export async function followWorkflowSetting(
+export async function holdIdsOfTopic(
   { topics, client }: JobServiceOptions,
-  { name, partition: { machine } }: GroupCall,
-  { limits, ifMissing }: ConfigureRequest,
-  wasWorkflow: boolean,
+  { name, partition: { machine, replica } }: GroupCall,
 ): Promise<void> {
-  const isWorkflow = machine.group(name)?.settings.workflow ?? false;
-  const isEnded = !ifMissing && (wasWorkflow || limits.workflow === false);
-  const isQueue = machine.sharePartitionsOf(name).some(({ topic }) => topic === name);
-  if (!isQueue || !(isWorkflow ? limits.workflow : isEnded)) return;
+  const group = machine.group(name);
+  const topic = group?.settings.steps ? ownTopicOf(group) : null;
+  // A broker of 0.10.0 would hold the ids of an event until retention had deleted their messages.
+  if (topic === null || (topic !== name && replica.level < EVENT_IDS_LEVEL)) return;
   const isSet = () => {
-    const options = topics.current?.byName.get(name)?.options;
-    return options && holdsIds(options);
+    const options = topics.current?.byName.get(topic)?.options;
+    return options && holdsIds(options) && (topic === name || isEventTopic(options));
   };
-  if (isSet() === isWorkflow) return;
+  if (isSet()) return;
   await topics.tryLatest();
-  if (isSet() !== !isWorkflow) return;
+  if (isSet() !== false) return;
+  const names = topic === name ? [HOLD_IDS] : [HOLD_IDS, EVENT_TOPIC];
   await client.managers.request(configureTopicMethod, {
     requestId: client.newRequestId(),
-    name,
+    name: topic,
     retentionBytes: null,
     retentionMs: null,
-    options: [{ name: HOLD_IDS, value: isWorkflow ? "true" : null }],
+    options: names.map((name) => ({ name, value: "true" })),
     ifChecksum: null,
   }, ADMIN_TIMEOUT_MS);
 }

@@ -91,7 +91,7 @@ const codes = {
   wake: 27,
   /**
    * Like `lease`, for jobs that have never been delivered. The change names the id of the delivery,
-   * because the worker may have received the jobs before this entry was written.
+   * because a coordinator of 0.10.0 may have sent the jobs before this entry was written.
    */
   early_lease: 28,
   /** Suspended jobs and their waits get a later deadline. It requires feature level 5. */

@@ -74,7 +74,7 @@ export function withSpaceForReports<Result>(
   }
   const valueBytes = request.results
     .reduce((sum, { completion }) => sum + bytesOfValue(completion?.value), 0);
-  const isStored = valueBytes > 0 && partition.machine.keepResultsMs(request.group) > 0;
+  const isStored = valueBytes > 0 && partition.machine.keepsValues(request.group);
   return isStored ? withSpaceForResults(partition, valueBytes, serve) : serve();
 }
 

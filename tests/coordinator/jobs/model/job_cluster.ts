@@ -16,7 +16,6 @@ import { UNTIL_DONE } from "../../../../lib/protocol/topics/topic_options.ts";
 import { ClientProcess } from "../../../../lib/verify/sim/deployment/clients.ts";
 import { Deployment } from "../../../../lib/verify/sim/deployment/deployment.ts";
 import type { Machine } from "../../../../lib/verify/sim/deployment/machine.ts";
-import { EarlyDeliveries } from "../../../../lib/verify/sim/mix/workloads/jobs/early_deliveries.ts";
 import { serversOptions } from "../../../server/virtual_servers.ts";
 import { temporaryFile } from "../../../support/surroundings.ts";
 import { VirtualCluster } from "../../../support/virtual_cluster.ts";
@@ -35,8 +34,6 @@ export type ServerFault = typeof SERVER_FAULTS[number];
 const DEADLINE_MS = 20_000;
 /** The time from the restart of a server until all clients have recovered. */
 const RECOVERY_MS = 2_500;
-/** The time for which a new coordinator holds a group with early delivery, as the manual states it. */
-export const HOLD_MS = 3_000;
 
 export class JobCluster {
   private programs = 0;
@@ -46,8 +43,6 @@ export class JobCluster {
   private deployment: Deployment;
   /** The process of the test's own client. */
   program: ClientProcess;
-  /** Observes the library's workers, once the group has early delivery. */
-  early: EarlyDeliveries | null = null;
 
   private constructor(
     readonly virtual: VirtualCluster,
@@ -97,22 +92,8 @@ export class JobCluster {
   }
 
   newProgram(kind: string): ClientProcess {
-    const { deployment, early, virtual: { random } } = this;
-    const program = new ClientProcess(deployment, `${kind}${++this.programs}`, random.fork());
-    if (early === null) return program;
-    const askLeader = program.client.askLeader.bind(program.client);
-    program.client.askLeader = async (route, method, request, deadlineMs) => {
-      const response = await askLeader(route, method, request, deadlineMs);
-      const isWork = method.name === protocol.workMethod.name;
-      if (isWork) early.observe(program.name, response as protocol.WorkResponse);
-      return response;
-    };
-    return program;
-  }
-
-  async deliverEarly(): Promise<EarlyDeliveries> {
-    await this.client.jobs(this.names.group).configure({ earlyDelivery: true });
-    return this.early = new EarlyDeliveries(this.deployment, this.names.group);
+    const { deployment, virtual: { random } } = this;
+    return new ClientProcess(deployment, `${kind}${++this.programs}`, random.fork());
   }
 
   private request<Request, Reply>(
@@ -170,16 +151,8 @@ export class JobCluster {
     await this.awaitRecovery();
   }
 
-  async awaitRecovery(): Promise<void> {
-    if (this.early === null) return await this.sleep(RECOVERY_MS);
-    // A paused server gets its leaderships back once it is on time, which begins a second hold.
-    const isLate = () => this.deployment.brokers.some(({ server }) => server?.loopDelay.isLate);
-    await this.sleep(500);
-    if (isLate()) {
-      while (isLate()) await this.sleep(100);
-      await this.sleep(RECOVERY_MS);
-    }
-    await this.sleep(HOLD_MS + 500);
+  awaitRecovery(): Promise<void> {
+    return this.sleep(RECOVERY_MS);
   }
 
   /** Restarts the servers one by one with a build that supports a level, and raises the level. */

@@ -1,7 +1,6 @@
 /** These tests run the scenarios and drivers that the fast sample omits, and more seeds. */
 
-import { assert, assertEquals } from "@std/assert";
-import { runEarlySeed } from "./early_run.ts";
+import { assertEquals } from "@std/assert";
 import { runOrderedSeed } from "./ordered_run.ts";
 import { runQueueSeed, runResultSeed, runSeed } from "./random_run.ts";
 import { runScenario, SCENARIOS } from "./scenarios.ts";
@@ -39,15 +38,3 @@ for (let seed = 2; seed <= sweepSize({ sample: 2, full: 12 }); seed += 1) {
     assertEquals((await runResultSeed(seed)).report, "");
   });
 }
-
-Deno.test("the model of jobs: seeds with early delivery lose entries and adopt their jobs", async () => {
-  const sums = { early: 0, lostEntries: 0, adopted: 0 };
-  const count = sweepSize({ sample: 2, full: 12 });
-  for (let seed = 1; seed <= count; seed += 1) {
-    const { report, counts } = await runEarlySeed(seed);
-    assertEquals({ seed, report }, { seed, report: "" });
-    for (const name of ["early", "lostEntries", "adopted"] as const) sums[name] += counts[name];
-  }
-  const { early, lostEntries, adopted } = sums;
-  assert(early >= 10 * count && lostEntries >= count && adopted >= count, JSON.stringify(sums));
-});

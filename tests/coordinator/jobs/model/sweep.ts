@@ -4,10 +4,9 @@
  *     deno run -A tests/coordinator/jobs/model/sweep.ts FIRST_SEED [COUNT] [--jobs] [KIND]
  *     deno run -A tests/coordinator/jobs/model/sweep.ts "part of a scenario's name"
  *
- * KIND is `--sqs`, `--ordered`, `--results` or `--early`.
+ * KIND is `--sqs`, `--ordered` or `--results`.
  */
 
-import { type EarlyVerdict, runEarlySeed } from "./early_run.ts";
 import { intervalText, jobText } from "./model/history.ts";
 import type { Verdict } from "./model_run.ts";
 import { runOrderedSeed } from "./ordered_run.ts";
@@ -16,14 +15,13 @@ import { runScenario, SCENARIOS } from "./scenarios.ts";
 
 async function print(
   name: string,
-  run: () => Promise<Verdict & Partial<EarlyVerdict>>,
+  run: () => Promise<Verdict>,
 ): Promise<void> {
   const startMs = performance.now();
-  const { history: { jobs, workers, runs, endMs }, report, counts = {} } = await run();
+  const { history: { jobs, workers, runs, endMs }, report } = await run();
   const size = Object.entries({
     jobs: jobs.size,
     runs: runs.length,
-    ...counts,
     "virtual s": Math.round(endMs / 1_000),
   })
     .map(([unit, count]) => `${count} ${unit}`).join(", ");
@@ -44,8 +42,6 @@ const runOf = Deno.args.includes("--sqs")
   ? runOrderedSeed
   : Deno.args.includes("--results")
   ? runResultSeed
-  : Deno.args.includes("--early")
-  ? runEarlySeed
   : runSeed;
 const isSeed = /^\d+$/.test(first);
 for (let seed = Number(first); isSeed && seed < Number(first) + Number(count); seed += 1) {

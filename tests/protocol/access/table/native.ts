@@ -644,6 +644,7 @@ const internalRows: readonly Row[] = [
     "group.queries",
     "groups.change_positions",
     "groups.finished",
+    "groups.finished_in_event",
     "groups.finished_in_queue",
     "groups.finished_ranges",
     "groups.position",

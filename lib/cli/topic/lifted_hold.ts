@@ -1,0 +1,38 @@
+/**
+ * The managers add no partitions to a topic that holds job ids, because each id could then start a
+ * second job beside its unfinished one. A topic without unfinished jobs runs no such risk.
+ */
+
+import type { TopicChange } from "../../client/topic_changes.ts";
+import { HOLD_IDS } from "../../protocol/mod.ts";
+import type { QueueFlags } from "../../terminal/common_flags.ts";
+import { withClient } from "../shared/queue_client.ts";
+import { countUnfinishedJobs } from "./unfinished_jobs.ts";
+
+/** Returns whether a topic has fewer partitions than `count`, and is known to have no unfinished job. */
+export function mayLiftHold(flags: QueueFlags, topic: string, count: number): Promise<boolean> {
+  return withClient(flags, async (client) => {
+    if (count <= (await client.topic(topic)).partitions.length) return false;
+    const jobs = await countUnfinishedJobs(client, [topic]);
+    return !("failure" in jobs) && jobs.unfinished === 0;
+  });
+}
+
+/** Makes a change while its topic holds no ids. The hold returns unless the change itself ends it. */
+export async function changeWithoutHold(
+  change: TopicChange,
+  send: (change: TopicChange) => Promise<void>,
+): Promise<void> {
+  const setHold = (value: string | null) => {
+    const unchanged = { partitions: null, retentionBytes: null, retentionMs: null };
+    return send({ name: change.name, ...unchanged, options: [{ name: HOLD_IDS, value }] });
+  };
+  try {
+    await setHold(null);
+    await send(change);
+  } catch (thrown) {
+    await setHold("true");
+    throw thrown;
+  }
+  if (!change.options.some(({ name }) => name === HOLD_IDS)) await setHold("true");
+}
