@@ -23,7 +23,7 @@ logging.config.dictConfig(
 )
 
 name, client = os.environ["QUEUE"], trilog.Client()
-plain = client.queue(name, retries=0)
+plain = client.queue(name, retries=0, timeout=int(os.environ.get("TIMEOUT", 0)))
 limited = client.queue(f"{name}-limited", retries=0, timeout=2)
 awaiting = client.queue(f"{name}-awaiting", retries=0, timeout=2)
 
@@ -34,6 +34,8 @@ def run(job):
         case "hold lock":
             # Functions of a PyDLL do not release the interpreter's lock.
             ctypes.PyDLL(None).sleep(600)
+        case "hold loop":
+            time.sleep(600)
         case "allocate":
             b"x" * (200 << 20)
         case ["await", file]:
@@ -51,4 +53,4 @@ limited.handler(run)
 
 @awaiting.handler
 async def run_in_thread(job):
-    return await asyncio.to_thread(run, job)
+    return run(job) if job.data == "hold loop" else await asyncio.to_thread(run, job)

@@ -7,6 +7,7 @@ import threading
 from processes import PATIENCE, eventually
 
 import trilog
+from trilog._requests import Request
 
 _AWAITED = ("step", "save", "sleep", "wait_for", "children", "restart")
 
@@ -67,10 +68,17 @@ class Releases:
         return job.step(name, run, **options)
 
     def declare(self, handler, version, concurrency=None, **options):
-        queue = self._client.workflow(self.name, version=version, **{"backoff": 0, **options})
+        queue = self._client.queue(self.name, version=version, **{"backoff": 0, **options})
         declare = queue.handler(concurrency=concurrency) if concurrency else queue.handler
         declare(self.form(handler))
         return queue
+
+    def begin(self, handler, version, *inputs, **options):
+        """Deploys the handler, and returns its queue and jobs that have this version, even 0."""
+        self.stop()
+        queue = self.declare(handler, version or 1, **options)
+        jobs = queue.add_many(inputs) if version else add_without_version(queue, *inputs)
+        return self.deploy(handler, version or 1, **options), jobs
 
     def deploy(self, handler, version, **options):
         self.stop()
@@ -87,6 +95,21 @@ class Releases:
         if self._running is not None:
             self.request_stop(0)
             self._running[1].join()
+
+
+def add_without_version(queue, *inputs):
+    """Adds jobs that have version 0, because an HTTP worker without a version has begun them."""
+
+    def post(route, **fields):
+        return queue._transport.send(Request("POST", queue._definition.work_path(route), fields))
+
+    jobs, taken = queue.add_many(inputs), []
+    while len(taken) < len(jobs):
+        taken += [one["job"] for one in post("take", max=len(jobs), wait_seconds=1)["jobs"]]
+    for name in taken:
+        post("save", job=name, name="begun", sequence=1)
+    post("release", jobs=taken, pause_seconds=0, steps_ended=True)
+    return jobs
 
 
 def reaches(job, state):

@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 import trilog
 from trilog.testing import run_job
 
-SETTINGS = {"steps": True, "retries": 1, "backoff": 0}
+SETTINGS = {"retries": 1, "backoff": 0}
 client = trilog.Client()
 queues = {name: client.queue(name, **SETTINGS) for name in ("typescript", "blocking", "asyncio")}
 blocking, asynchronous = queues["blocking"], queues["asyncio"]
@@ -28,6 +28,22 @@ def run_step(job, instruction, step):
     if "send" in instruction:
         job.send(instruction["send"], {"from": step.name})
     return step.idempotency_key if instruction.get("key") else count(job, step.name)
+
+
+def resume(job, cursor):
+    """Moves a cursor, and fails once afterwards."""
+
+    def finish():
+        if count(job, cursor) == 1:
+            raise trilog.Retry("busy")
+        return job.saved(cursor)
+
+    async def finish_after(saving):
+        await saving
+        return finish()
+
+    saving = job.save(cursor, job.saved(cursor, 0) + 1)
+    return finish() if saving is None else finish_after(saving)
 
 
 def begin(job, instruction):
@@ -54,10 +70,8 @@ def begin(job, instruction):
             return job.step(name, lambda _: "x" * 4_200_000)
         case "nested":
             return job.step(name, lambda _: job.sleep("inner", 1))
-        case "save":
-            return job.save(name, job.saved(name, 0) + 1)
-        case "saved":
-            return job.saved(name)
+        case "resume":
+            return job.step("rows", lambda _: resume(job, name))
         case "sleep":
             return job.sleep(name, 0.05)
         case "until":

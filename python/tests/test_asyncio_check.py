@@ -22,8 +22,8 @@ def rename_callback(monkeypatch, function, callback):
     )
 
 
-def warnings_of_worker(caplog, *, has_steps=True):
-    queue = trilog.Client("127.0.0.1:1").queue("any", steps=has_steps)
+def warnings_of_worker(caplog):
+    queue = trilog.Client("127.0.0.1:1").queue("any")
 
     @queue.handler
     async def handle(job):
@@ -50,10 +50,9 @@ def test_a_changed_task_group_is_found(monkeypatch):
     assert asyncio_check.unrecognised_situations() == ["a task group that has failed"]
 
 
-def test_a_worker_with_steps_warns_on_an_unknown_python_that_has_changed(monkeypatch, caplog):
+def test_a_worker_warns_on_an_unknown_python_that_has_changed(monkeypatch, caplog):
     monkeypatch.setattr(asyncio_check, "_NEWEST_TESTED", (3, 9))
     assert warnings_of_worker(caplog) == []
     rename_callback(monkeypatch, asyncio.gather, "_done_callback")
-    assert warnings_of_worker(caplog, has_steps=False) == []
     [warning] = warnings_of_worker(caplog)
     assert "trilog cannot recognise a gather that has failed." in warning

@@ -66,7 +66,7 @@ class Login(BaseModel):
 
 
 def queue_of(**options):
-    return trilog.Client("127.0.0.1:1").queue(f"changes-{next(_numbers)}", steps=True, **options)
+    return trilog.Client("127.0.0.1:1").queue(f"changes-{next(_numbers)}", **options)
 
 
 def sent_through(kind, value, **options):
@@ -80,7 +80,8 @@ def sent_through(kind, value, **options):
 
     run = run_job(queue, value)
     assert run.errors == []
-    return [*seen, run.result]
+    # The run ends with a replay.
+    return [*seen[:2], run.result]
 
 
 @pytest.mark.parametrize(
@@ -276,7 +277,7 @@ def test_a_strict_queue_refuses_what_needs_a_declared_type(value, reason):
     queue = queue_of(strict_values=True)
     with fails_with("invalid_argument", reason):
         queue.child(value)
-    queue.handler(lambda job: job.save("cursor", value))
+    queue.handler(lambda job: job.step("rows", lambda _: job.save("cursor", value)))
     assert run_job(queue, None).state == "dead"
 
 

@@ -125,7 +125,7 @@ def test_the_commands_that_a_refused_worker_prints_are_all_that_it_needs(tmp_pat
 
     with SecureServer(tmp_path) as server:
         server.add_user("root", "--admin")
-        settings = {"history": True, "steps": True, "dead_letters": f"{name}.dead"}
+        settings = {"history": True, "dead_letters": f"{name}.dead"}
         variables = {**server.add_user("shop"), "SETTINGS": json.dumps(settings)}
         first = command("sample_app:blocking", **variables)
         first.await_output("step-details.md#permissions")

@@ -10,7 +10,7 @@ def test_a_worker_warns_once_when_dead_jobs_hold_half_the_room(tmp_path, work, c
         Server(tmp_path, "--max-job-records", "1MiB") as server,
         trilog.Client(server.address) as client,
     ):
-        queue = client.queue("flows", steps=True, retries=0)
+        queue = client.queue("flows", retries=0)
 
         @queue.handler
         def run(job):

@@ -65,7 +65,7 @@ def test_a_type_is_what_the_server_declares(schemas, kind, schema):
 
 
 def test_results_are_plain_dictionaries_with_the_keys_of_their_types(client, name):
-    queue = client.queue(name, steps=True)
+    queue = client.queue(name)
     job = queue.add("tea", id="a")
     for value, kind in [
         (eventually(queue.list)[0], trilog.JobDict),

@@ -1,7 +1,6 @@
 """These tests run the workers of two releases of an application on one queue."""
 
 import time
-import types
 from typing import Literal
 
 import pytest
@@ -14,9 +13,7 @@ Old, New = Literal["welcome"], Literal["welcome", "invoice"]
 
 
 def test_an_old_worker_leaves_a_job_that_it_refuses_to_a_new_one(client, name, work, caplog):
-    old, new = (
-        client.queue(name, input=kinds, retries=0, invalid_input_grace=600) for kinds in (Old, New)
-    )
+    old, new = (client.queue(name, input=kinds, retries=0) for kinds in (Old, New))
     old.handler(lambda job: "old")
     new.handler(lambda job: job.attempt)
     job = new.add("invoice")
@@ -27,7 +24,7 @@ def test_an_old_worker_leaves_a_job_that_it_refuses_to_a_new_one(client, name, w
     assert job.result(PATIENCE) == 1
 
 
-@pytest.mark.parametrize("options", [{}, {"invalid_input_grace": 0.5}])
+@pytest.mark.parametrize("options", [{"invalid_input_grace": 0}, {"invalid_input_grace": 0.5}])
 def test_a_refused_job_dies_with_the_reason_once_the_grace_is_over(client, name, work, options):
     old = client.queue(name, input=Old, **options)
     old.handler(lambda job: "old")
@@ -47,25 +44,6 @@ def test_the_grace_begins_when_a_job_is_due():
         assert isinstance(error_for({**job, "headers": headers}, "wrong"), trilog.PermanentError)
 
 
-def test_a_worker_is_told_that_the_queue_of_its_children_is_declared_without_steps(caplog):
-    client = trilog.Client("127.0.0.1:1")
-    photos, videos = client.queue("photos"), client.queue("videos", steps=True)
-    module = types.SimpleNamespace(sounds=client.queue("sounds"))
-
-    def warned_queues(handler):
-        albums = client.queue("albums", steps=True)
-        albums.handler(handler)
-        caplog.clear()
-        trilog.Worker(albums)
-        return [record.args[1] for record in caplog.records]
-
-    def both(job):
-        job.children("all", [photos.child(one) for one in job.data] + [module.sounds.child(0)])
-
-    assert warned_queues(both) == ["photos", "sounds"]
-    assert warned_queues(lambda job: job.children("all", [videos.child(photos.add(0))])) == []
-
-
 def test_a_finished_job_is_replaced_once_its_id_is_freed(client, name, work):
     queue = client.queue(name)
     queue.handler(lambda job: job.data)
@@ -76,7 +54,7 @@ def test_a_finished_job_is_replaced_once_its_id_is_freed(client, name, work):
 
 
 def test_children_that_have_not_ended_at_the_timeout_are_cancelled(client, name, work):
-    parents, idle = (client.queue(name + suffix, steps=True) for suffix in ("", "-idle"))
+    parents, idle = (client.queue(name + suffix) for suffix in ("", "-idle"))
     parents.handler(lambda job: job.children("all", [idle.child(0)], timeout=0.1)[0].state)
     work(parents)
     assert parents.add(None).result(PATIENCE) == "cancelled"
@@ -84,49 +62,51 @@ def test_children_that_have_not_ended_at_the_timeout_are_cancelled(client, name,
     assert run_job(parents, None).result == "cancelled"
 
 
-def test_a_rollback_restores_the_settings_of_a_complete_declaration(client, name, work, caplog):
-    def deploy(**settings):
+@pytest.fixture
+def deploy(client, name, work):
+    """Starts and stops a worker, and returns the description of its queue."""
+
+    def run(**settings):
         queue = client.queue(name, **settings)
         queue.handler(lambda job: job.data)
-        assert run_job(queue, 1).result == 1
         worker = work(queue)
         assert worker.ready.wait(PATIENCE)
         worker.stop()
+        return queue.describe()
 
-    deploy(per_key=trilog.PerKey(concurrency=3), timeout=5)
-    deploy(per_key=trilog.PerKey())
-    eventually(lambda: "its program omits: timeout 5s. Declare" in caplog.text)
+    return run
+
+
+def test_a_rollback_restores_the_settings_of_its_declaration(client, name, deploy):
+    deploy(per_key=trilog.PerKey(concurrency=3), timeout=5, retries=3)
+    kept = deploy(per_key=trilog.PerKey(), retries=3, reset_omitted=False)["settings"]
+    assert (kept["timeout_seconds"], kept["per_key"]["concurrency"]) == (5, None)
     with pytest.raises(trilog.TrilogError, match=f"run trilog group set {name} --no-fair$"):
         client.queue(name).configure(ordered=True)
-    deploy(ordered=True, reset_omitted=True)
-    eventually(lambda: "has reset an omitted setting: fair turns for each key" in caplog.text)
-    assert "has reset an omitted setting: timeout 5s" in caplog.text
+    reset = deploy(ordered=True)["settings"]
+    assert (reset["ordered"], reset["per_key"], reset["retries"]) == (True, None, 12)
 
 
-@pytest.mark.parametrize("declared", ["workflow", "queue"])
-@pytest.mark.parametrize(
-    ("stored", "changes", "expected"),
-    [
-        ("workflow", {}, (True, 3600)),
-        ("workflow", {"timeout": 7}, (True, 7)),
-        ("workflow", {"steps": False}, (False, 0)),
-        ("workflow", {"workflow": False}, (False, 0)),
-        ("queue", {}, (False, 0)),
-    ],
-)
-def test_a_reset_takes_its_default_timeout_from_the_stored_kind_of_queue(
-    client, name, declared, stored, changes, expected
-):
-    getattr(client, stored)(name, timeout=5).add(1)
-    queue = getattr(client, declared)(name)
-    queue.configure(reset_omitted=True, **changes)
-    settings = queue.describe()["settings"]
-    assert (bool(settings.get("workflow")), settings["timeout_seconds"] or 0) == expected
+def test_an_override_lasts_until_the_code_changes_that_setting(client, name, deploy):
+    deploy(concurrency=10, timeout=5)
+    client.queue(name).configure(concurrency=1, timeout=7)
+    described = deploy(concurrency=10, timeout=6)
+    settings = described["settings"]
+    assert (settings["concurrency"], settings["timeout_seconds"]) == (1, 6)
+    assert described["overrides"] == [{"setting": "concurrency", "value": "1", "declared": "10"}]
+    client.queue(name).configure(reset_omitted=True)
+    described = client.queue(name).describe()
+    assert (described["settings"]["concurrency"], described["overrides"]) == (10, [])
 
 
-def test_a_reset_gives_no_timeout_to_a_workflow_that_has_none(client, name):
-    queue = client.workflow(name, timeout=0, retries=9)
-    queue.add(1)
-    queue.configure(reset_omitted=True)
-    settings = queue.describe()["settings"]
-    assert (settings["retries"], settings["timeout_seconds"] or 0) == (12, 0)
+def test_a_starting_worker_reports_other_partitions_and_adds_none(name, deploy, caplog):
+    deploy(partitions=2)
+    deploy()
+    deploy(partitions=3)
+    deploy(partitions=1)
+    lines = [line for line in caplog.messages if "trilog topic alter" in line]
+    assert len(lines) == 2
+    assert lines[0].endswith(
+        f"has 2. To add partitions, run trilog topic alter --partitions 3 {name}"
+    )
+    assert "declares 1 partition, but its topic has 2. Declare 2" in lines[1]

@@ -10,18 +10,20 @@ OFFLINE = trilog.Client("127.0.0.1:1")
 WAYS = [
     lambda job, to, value: job.send(to, value),
     lambda job, to, value: job.step("send", lambda step: step.send(to, value)),
-    lambda job, to, value: job.save("page", 1, messages=[trilog.NewMessage(to, value)]),
+    lambda job, to, value: job.step(
+        "pages", lambda _: job.save("page", 1, messages=[trilog.NewMessage(to, value)])
+    ),
 ]
 
 
 def run(send, to, value):
-    orders = OFFLINE.queue("orders", steps=True, retries=0)
+    orders = OFFLINE.queue("orders", retries=0)
     orders.handler(lambda job: send(job, to, value))
     return run_job(orders, None)
 
 
 def test_a_job_creates_its_queue_which_gets_text_as_from_add(client, name, work):
-    orders, mail, received = client.queue(name, steps=True), client.queue(f"{name}-mail"), []
+    orders, mail, received = client.queue(name), client.queue(f"{name}-mail"), []
     orders.handler(lambda job: [send(job, mail, "42") for send in WAYS])
     mail.handler(lambda job: received.append((job.data, job.headers, job.parent)))
     work(orders)

@@ -24,7 +24,7 @@ class Order:
 def test_each_subscription_gets_the_typed_events_since_its_creation(client, name, work):
     paid = client.event(name, input=Order)
     paid.publish(Order(1), id="1")
-    receipt = paid.subscription("receipt", output=int, steps=True)
+    receipt = paid.subscription("receipt", output=int)
     audit = paid.subscription("audit", start="earliest")
     receipt.handler(lambda job: job.step("mail", lambda _: 10 * job.data.number))
     audit.handler(lambda job: job.data.number)
@@ -118,7 +118,7 @@ def test_the_worker_command_and_run_job_find_the_handlers_of_an_event(monkeypatc
 
 def test_a_job_creates_the_events_to_which_it_sends(client, name, work):
     audits = [client.event(f"{name}-{kind}").subscription("audit") for kind in ("begun", "paid")]
-    orders = client.queue(name, steps=True, retries=0)
+    orders = client.queue(name, retries=0)
 
     @orders.handler
     def pay(job):

@@ -12,6 +12,7 @@ from unittest import mock
 
 import pytest
 from processes import PATIENCE, eventually, fails_with
+from releases import add_without_version
 
 import trilog
 from trilog import outbox
@@ -22,7 +23,7 @@ from trilog.testing import run_job
 def test_except_exception_does_not_swallow_a_wait_and_a_bare_except_completes_nothing(
     client, name, work
 ):
-    queue, caught = client.queue(name, steps=True), []
+    queue, caught = client.queue(name), []
 
     @queue.handler
     def run(job):
@@ -42,7 +43,7 @@ def test_except_exception_does_not_swallow_a_wait_and_a_bare_except_completes_no
 
 
 def test_parallel_steps_are_stored_before_a_wait_or_a_failure_ends_the_run(client, name, work):
-    queue, runs = client.queue(name, steps=True, backoff=0), []
+    queue, runs = client.queue(name, backoff=0), []
 
     async def slow(step):
         runs.append(step.name)
@@ -63,7 +64,7 @@ def test_parallel_steps_are_stored_before_a_wait_or_a_failure_ends_the_run(clien
 
 
 def test_a_step_that_fails_beside_a_wait_fails_the_attempt(client, name):
-    queue = client.queue(name, steps=True, retries=0)
+    queue = client.queue(name, retries=0)
 
     async def fail(step):
         await asyncio.sleep(0)
@@ -78,7 +79,7 @@ def test_a_step_that_fails_beside_a_wait_fails_the_attempt(client, name):
 
 
 def test_a_handler_that_returns_during_a_wait_fails(client, name, work):
-    queue, waits = client.queue(name, steps=True, retries=0), []
+    queue, waits = client.queue(name, retries=0), []
 
     @queue.handler
     async def run(job):
@@ -110,7 +111,7 @@ def test_the_end_of_the_event_loop_costs_no_job_an_attempt(client, name):
 
 
 def test_a_worker_in_a_task_logs_why_it_has_ended(client, name, caplog):
-    client.queue(name, per_key=trilog.PerKey()).counts()
+    client.queue(name).configure(per_key=trilog.PerKey())
     queue = client.queue(name, ordered=True)
     queue.handler(lambda job: None)
     with pytest.raises(trilog.TrilogError) as raised:
@@ -174,7 +175,7 @@ def test_a_timeout_aborts_the_handler_and_frees_its_place(client, name, work, is
 
 @pytest.mark.parametrize("cause", ["timeout", "stop"])
 def test_a_handler_that_hangs_after_its_suspension_blocks_nothing(client, name, cause):
-    queue = client.queue(name, steps=True, timeout=2 if cause == "timeout" else 0)
+    queue = client.queue(name, timeout=2 if cause == "timeout" else 0)
     jobs, end = [], threading.Event()
 
     @queue.handler
@@ -228,12 +229,12 @@ def test_a_job_whose_task_is_cancelled_before_it_starts_goes_back(client, name):
 
 @pytest.mark.parametrize("call", ["step", "save", "sleep"])
 def test_a_cancellation_ends_a_loop_that_catches_the_errors_of_its_calls(client, name, work, call):
-    queue = client.queue(name, steps=True)
+    queue = client.queue(name)
     raised = []
 
     @queue.handler
     async def run(job):
-        queue.cancel(address=job.address)
+        queue.cancel(address=job.address, force=True)
         for turn in range(100):
             try:
                 await getattr(job, call)(f"turn {turn}", (lambda _: 1) if call == "step" else 1)
@@ -242,7 +243,7 @@ def test_a_cancellation_ends_a_loop_that_catches_the_errors_of_its_calls(client,
                 if not isinstance(error, Exception):
                     raise
 
-    queue.add(None)
+    add_without_version(queue, None)
     work(queue)
     assert eventually(lambda: raised)[0] is asyncio.CancelledError
 
@@ -289,9 +290,9 @@ def test_a_queue_has_one_handler(client, name):
 def test_results_get_the_types_of_their_own_queues_after_the_list_of_children_has_changed(
     client, name, work
 ):
-    parents = client.queue(name, steps=True, retries=0)
-    numbers = client.queue(f"{name}-numbers", steps=True, output=int)
-    texts = client.queue(f"{name}-texts", steps=True, output=str)
+    parents = client.queue(name, retries=0)
+    numbers = client.queue(f"{name}-numbers", output=int)
+    texts = client.queue(f"{name}-texts", output=str)
     numbers.handler(lambda job: 1)
     texts.handler(lambda job: "one")
     children = [numbers.child(0), texts.child(0)]
@@ -307,8 +308,8 @@ def test_results_get_the_types_of_their_own_queues_after_the_list_of_children_ha
 def test_a_worker_creates_the_queue_of_its_children_again_after_its_deletion(
     server, client, name, work
 ):
-    parents = client.queue(name, steps=True, retries=0)
-    parts = client.queue(f"{name}-parts", steps=True)
+    parents = client.queue(name, retries=0)
+    parts = client.queue(f"{name}-parts")
     parents.handler(lambda job: job.children("all", [parts.child(0)]) and None)
     work(parents)
     first = parents.add(0)

@@ -53,7 +53,7 @@ def test_hooks_hear_of_each_failure_and_then_of_the_death(client, name, work, ca
 
 
 def test_hooks_hear_of_timeouts_and_of_what_the_cluster_refuses(client, name, work):
-    queue, errors = client.queue(name, steps=True, retries=0), {}
+    queue, errors = client.queue(name, retries=0), {}
     slow = client.queue(f"{name}-slow", retries=0, timeout=0.1)
     slow.handler(lambda job: job.aborted.wait(PATIENCE))
 
@@ -61,8 +61,7 @@ def test_hooks_hear_of_timeouts_and_of_what_the_cluster_refuses(client, name, wo
     def run(job):
         if job.data == "message":
             return job.send("no-such-topic", 1)
-        for number in range(10):
-            job.save(str(number), "x" * 60_000)
+        job.step("rows", lambda _: [job.save(str(number), "x" * 60_000) for number in range(10)])
 
     for one in (queue, slow):
         one.on_dead(lambda error, job: errors.update({job.data: getattr(error, "code", error)}))

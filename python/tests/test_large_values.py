@@ -141,7 +141,9 @@ def test_a_job_without_a_server_has_large_values_but_small_cursors(form):
         for name in "abc":
             await job.save(name, "x" * 200_000)
 
-    assert "at most 524,288 bytes" in str(run_job(local.declare(save, None), None).errors[0])
+    assert "at most 524,288 bytes" in str(
+        run_job(local.declare(save, 1), None, version=0).errors[0]
+    )
 
 
 @contextlib.contextmanager

@@ -45,14 +45,14 @@ def expiry(ahead=0):
 
 @pytest.fixture
 def queue(client, name, wire):
-    queue = client.queue(name, steps=True)
+    queue = client.queue(name)
     queue.counts()
     wire.sent.clear()
     return queue
 
 
 def test_each_change_has_its_own_id_and_each_addition_a_send_time(client, name, wire):
-    queue = client.queue(name, steps=True)
+    queue = client.queue(name)
     queue.add(1, id="a").signal("go")
     queue.add_many([2, 3])
     queue.pause()
@@ -132,7 +132,7 @@ def test_a_client_that_was_suspended_does_not_revive_an_add(queue, wire, monkeyp
 
 
 def test_a_handle_never_refers_to_a_job_of_a_later_queue(client, name, work, wire):
-    queue = client.queue(name, steps=True, history=True)
+    queue = client.queue(name, history=True)
     queue.handler(lambda job: job.step("one", lambda step: job.data))
     old = [queue.add("ann"), *queue.add_many(["amy"])]
     queue.delete()

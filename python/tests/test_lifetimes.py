@@ -7,7 +7,7 @@ import threading
 
 import pytest
 from processes import PATIENCE, eventually, fails_with
-from releases import blocking, mismatch_of, passing, reaches
+from releases import add_without_version, blocking, mismatch_of, passing, reaches
 
 import trilog
 
@@ -164,9 +164,9 @@ def test_a_save_ends_its_step_once_the_job_is_being_cancelled(releases):
     assert (pages, releases.effects) == ([0], [])
 
 
-@pytest.mark.parametrize("version", [None, 1])
+@pytest.mark.parametrize("version", [0, 1])
 def test_a_timeout_fails_one_try_and_discards_what_comes_late(client, name, work, version):
-    queue, tries = client.workflow(name, version=version, backoff=0), []
+    queue, tries = client.queue(name, backoff=0), []
     sent = client.queue(f"{name}-sent")
 
     @queue.handler
@@ -189,12 +189,15 @@ def test_a_timeout_fails_one_try_and_discards_what_comes_late(client, name, work
             await job.step("tell", quick, timeout=PATIENCE)
             return [error.name, error.message, error.may_have_succeeded]
 
+    [job] = queue.add_many([None]) if version else add_without_version(queue, None)
     work(queue)
-    job = queue.add(None)
     message = "Cannot finish step 'ask': it ran longer than its timeout of 0.01 seconds"
     assert job.result(PATIENCE) == ["TimeoutError", message, True]
     assert tries == ["cancelled"] * 2
-    assert [step["name"] for step in job.history().steps] == ["ask", "tell"]
+    assert [step["name"] for step in job.history().steps if step["name"] != "begun"] == [
+        "ask",
+        "tell",
+    ]
     assert eventually(lambda: messages_of(sent)) == ["timely"]
 
 
@@ -210,7 +213,7 @@ def test_a_blocking_handler_refuses_a_timeout(client, name, work):
         queue.add(None).result(PATIENCE)
 
 
-@pytest.mark.parametrize("version", [None, 1])
+@pytest.mark.parametrize("version", [0, 1])
 def test_with_a_version_only_permanent_errors_rule_out_an_effect(releases, version):
     async def handle(job):
         def book(_):
@@ -222,9 +225,9 @@ def test_with_a_version_only_permanent_errors_rule_out_an_effect(releases, versi
         except trilog.StepError as error:
             return error.may_have_succeeded
 
-    queue = releases.deploy(handle, version, retries=1)
     tries = [["permanent"], ["lost", "permanent"], ["lost", "lost"]]
-    results = [queue.add(one).result(PATIENCE) for one in tries]
+    _, jobs = releases.begin(handle, version, *tries, retries=1)
+    results = [job.result(PATIENCE) for job in jobs]
     assert results == [False, version == 1, version == 1]
 
 

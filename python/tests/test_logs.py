@@ -92,7 +92,7 @@ def test_an_attempt_keeps_its_first_48_and_its_last_16_kibibytes():
 def test_concurrent_tasks_log_to_their_own_jobs_and_a_replay_repeats_nothing(
     server, client, name, work, job_log_handler
 ):
-    queue = client.queue(name, steps=True, history=True)
+    queue = client.queue(name, history=True)
 
     @queue.handler
     async def run(job):
@@ -113,7 +113,7 @@ def test_concurrent_tasks_log_to_their_own_jobs_and_a_replay_repeats_nothing(
 def test_a_stored_step_that_a_rollback_has_removed_delays_no_line_after_the_wait(
     client, name, work
 ):
-    queue = client.queue(name, steps=True, history=True)
+    queue = client.queue(name, history=True)
     runs, finish = [], threading.Event()
 
     @queue.handler
@@ -138,7 +138,10 @@ def test_a_stored_step_that_a_rollback_has_removed_delays_no_line_after_the_wait
 def test_a_worker_process_prints_lines_until_there_is_a_history_and_sends_them_when_it_stops(
     server, client, name, command
 ):
-    queue, worker = client.queue(name), command("sample_app:blocking")
+    queue, worker = (
+        client.queue(name, history=False),
+        command("sample_app:blocking", SETTINGS='{"history": false}'),
+    )
     queue.add({"log": "a\x1b"}).result(PATIENCE)
     worker.await_output(f"{name}/0/0: a\\u{{1b}}")
     run_trilog("group", "set", name, "--history", f"{name}.past", "--bootstrap", server.address)

@@ -64,7 +64,7 @@ def proxy(server):
 
 @pytest.mark.parametrize("is_finished", [False, True])
 def test_a_wait_whose_response_is_lost_still_suspends_its_handler(proxy, client, name, is_finished):
-    queue = trilog.Client(proxy.address).queue(name, steps=True, lease=30 if is_finished else 2)
+    queue = trilog.Client(proxy.address).queue(name, lease=30 if is_finished else 2)
     raised, jobs = [], []
 
     @queue.handler
@@ -95,7 +95,7 @@ def test_a_wait_whose_response_is_lost_still_suspends_its_handler(proxy, client,
 @pytest.mark.parametrize("loss", [None, (404, "page not found")])
 @pytest.mark.parametrize("route", ["take", "renew", "step", "done"])
 def test_a_lost_response_costs_no_attempt_and_repeats_no_job(proxy, name, route, loss):
-    queue = trilog.Client(proxy.address).queue(name, retries=0, steps=True)
+    queue = trilog.Client(proxy.address).queue(name, retries=0)
     runs, lost, release = [], [], threading.Event()
 
     @queue.handler(concurrency=2)
@@ -258,7 +258,7 @@ def test_a_job_whose_release_cannot_be_reported_does_not_stay_leased(proxy, name
 
 
 def test_concurrent_saves_are_stored_in_the_order_of_their_calls(proxy, name):
-    queue, stored = trilog.Client(proxy.address).queue(name, steps=True), []
+    queue, stored = trilog.Client(proxy.address).queue(name), []
 
     def refuse_first(body, forward):
         stored.append(body["value"])
@@ -272,8 +272,11 @@ def test_concurrent_saves_are_stored_in_the_order_of_their_calls(proxy, name):
             done.append(item)
             await job.save("done", done)
 
-        await asyncio.gather(*map(finish, "abc"))
-        return job.saved("done")
+        async def finish_all(_):
+            await asyncio.gather(*map(finish, "abc"))
+            return job.saved("done")
+
+        return await job.step("all", finish_all)
 
     proxy.rules["POST save"] = refuse_first
     proxy.work(queue)
@@ -324,7 +327,7 @@ def test_a_refusal_after_a_lost_response_does_not_say_that_nothing_was_stored(pr
 
 
 def test_a_signal_that_a_delayed_attempt_may_still_store_has_an_unknown_outcome(proxy, name):
-    queue = trilog.Client(proxy.address).queue(name, steps=True)
+    queue = trilog.Client(proxy.address).queue(name)
     job = queue.add(1)
     assert job.signal("go")
 

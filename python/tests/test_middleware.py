@@ -4,6 +4,9 @@ import asyncio
 import contextlib
 import functools
 import logging
+import os
+import signal
+import threading
 
 import pytest
 from processes import PATIENCE, eventually, fails_with
@@ -132,7 +135,7 @@ def test_a_task_group_does_not_hide_a_permanent_error(offline):
 @pytest.mark.parametrize("call", [asyncio.run, lambda pending: pending, asyncio.create_task])
 @pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")
 def test_a_plain_function_may_wrap_an_async_handler(offline, call):
-    queue, runs = offline.queue("q", steps=True, retries=0), []
+    queue, runs = offline.queue("q", retries=0), []
 
     async def fetch(job):
         runs.append(job.attempt)
@@ -142,7 +145,7 @@ def test_a_plain_function_may_wrap_an_async_handler(offline, call):
         return pages
 
     queue.handler(functools.wraps(fetch)(lambda job: call(fetch(job))))
-    assert (run_job(queue, None).result, runs) == (["page", "page"], [1, 1])
+    assert (run_job(queue, None).result, runs) == (["page", "page"], [1, 1, 1])
 
 
 def test_records_name_their_job_and_final_failures_have_their_tracebacks(
@@ -170,14 +173,20 @@ def test_records_name_their_job_and_final_failures_have_their_tracebacks(
     assert caplog.records[-1].job_address is None
 
 
-def test_an_unexpected_exception_during_a_stop_costs_no_attempt(client, name):
+def test_an_unexpected_exception_after_a_signal_costs_no_attempt(client, name):
     queue = client.queue(name, retries=0)
 
     @queue.handler
     def run(job):
-        worker.stop()
+        os.kill(os.getpid(), signal.SIGTERM)
+        assert has_stopped.wait(PATIENCE)
         raise ConnectionError("the application has closed its pool")
 
     worker, job = trilog.Worker(queue, grace=PATIENCE), queue.add(None)
-    worker.run()
+    has_stopped = threading.Event()
+    original = signal.signal(signal.SIGTERM, own := lambda *_: (worker.stop(), has_stopped.set()))
+    try:
+        worker.run()
+    finally:
+        assert signal.signal(signal.SIGTERM, original) is own
     assert (job.status().state, job.status().attempts) == ("ready", 0)

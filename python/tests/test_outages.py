@@ -9,7 +9,6 @@ import socket
 import sqlite3
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
-from unittest import mock
 
 import pytest
 from outages import Outage
@@ -20,6 +19,7 @@ from trilog import outbox
 from trilog._attempt import Attempt
 from trilog._http import UntrustedError
 from trilog._sockets import Sockets
+from trilog.testing._local_run import LocalReporter
 
 JOB = "mail/0/0"
 #: These send no request. Every other public method is called, so a new one cannot be forgotten.
@@ -264,6 +264,11 @@ def test_a_worker_waits_for_its_server_until_it_is_stopped(is_silent, caplog):
         assert [run.result(PATIENCE) for run in runs] == [None, None]
 
 
+class Reporter(LocalReporter):
+    def report(self, attempt, route, fields):
+        pass
+
+
 #: Each gets a job, and a queue that the process has not used yet.
 HANDLERS = {
     "step": lambda job, new: job.step("a", lambda step: 1),
@@ -284,12 +289,10 @@ def test_the_calls_of_a_handler_wait_until_its_attempt_ends(outage, kind, call, 
     local_methods = {"is_final_failure", "log", "progress", "saved", "waive"}
     assert methods_of(kind) - HANDLERS.keys() == local_methods
     client = (trilog.Client if kind is trilog.Job else trilog.AsyncClient)("127.0.0.1:1", timeout=2)
-    queue, new = client.queue("mail", steps=True), client.queue("new", steps=True)
-    if call == "restart":
-        queue = client.workflow("plans", version=1)
+    queue, new = client.queue("mail"), client.queue("new")
     names = {"job": JOB, "address": JOB, "id": None, "key": None, "idempotency_key": "key"}
     fields = {**names, "attempt": 1, "last_attempt": False, "steps": []}
-    attempt = Attempt(mock.Mock(), queue._definition, fields, {})
+    attempt = Attempt(Reporter(), queue._definition, fields, {"retries": 0})
 
     def sleep(seconds):
         outage.now += seconds
@@ -310,6 +313,6 @@ def test_the_calls_of_a_handler_wait_until_its_attempt_ends(outage, kind, call, 
         await run(handle_async)
 
     monkeypatch.setattr(outage, "sleep", sleep)
-    with fails_with("fenced"):
+    with pytest.raises((trilog.Suspended, trilog.TrilogError)):
         run(handle) if kind is trilog.Job else asyncio.run(run_async())
-    assert outage.now < 70
+    assert 60 < outage.now < 70

@@ -16,14 +16,14 @@ from trilog.testing import run_job
 OFFLINE = trilog.Client("127.0.0.1:1")
 
 
-def run(handler, *, has_steps=True, **options):
-    queue = OFFLINE.queue("any", steps=has_steps, retries=0)
+def run(handler, **options):
+    queue = OFFLINE.queue("any", retries=0)
     queue.handler(handler)
     return run_job(queue, None, **options)
 
 
 def test_messages_from_a_pool_and_from_saves_outlast_a_wait(client, name, work):
-    queue, sent = client.queue(name, steps=True), client.queue(f"{name}-sent")
+    queue, sent = client.queue(name), client.queue(f"{name}-sent")
     sent.counts()
 
     @queue.handler
@@ -31,11 +31,14 @@ def test_messages_from_a_pool_and_from_saves_outlast_a_wait(client, name, work):
         def own(step):
             pool.submit(step.send, sent.name, 2).result()
 
+        def pages(_):
+            for page in range(job.saved("page", 0), 2):
+                job.save("page", page + 1, messages=[trilog.NewMessage(sent.name, page, key="k")])
+
         with ThreadPoolExecutor(4) as pool:
             job.step("job", lambda _: pool.submit(job.send, sent.name, 1).result())
             list(pool.map(job.step, ["a", "b"], [own, own]))
-        for page in range(job.saved("page", 0), 2):
-            job.save("page", page + 1, messages=[trilog.NewMessage(sent.name, page, key="k")])
+        job.step("pages", pages)
         job.sleep("nap", 0.01)
 
     work(queue)
@@ -80,16 +83,6 @@ def test_the_step_that_was_stored_first_wins_a_race_on_a_busy_event_loop():
     assert run(race, steps={"early": "early", "late": "late"}).result == "early"
 
 
-def test_a_caught_mistake_fails_the_attempt_in_a_queue_without_steps():
-    def catch(job):
-        try:
-            job.step("a", print)
-        except trilog.TrilogError:
-            return "caught"
-
-    assert "does not have steps" in str(run(catch, has_steps=False).errors[0])
-
-
 def test_the_argument_of_a_step_can_be_passed_to_another_process():
     ended = run(lambda job: job.step("a", lambda step: pickle.loads(pickle.dumps(step)) == step))
     assert ended.result is True
@@ -131,7 +124,7 @@ def test_a_step_that_the_handler_has_only_started_is_stored():
 
 
 def test_middleware_sends_a_message_after_the_handler():
-    queue = OFFLINE.queue("any", steps=True)
+    queue = OFFLINE.queue("any")
     queue.handler(lambda job: None)
 
     @queue.middleware
@@ -144,7 +137,7 @@ def test_middleware_sends_a_message_after_the_handler():
 
 
 def test_an_aborted_handler_ends_although_it_leaves_steps_behind(client, name, work):
-    queue, handlers = client.queue(name, steps=True, timeout=1, retries=0), []
+    queue, handlers = client.queue(name, timeout=1, retries=0), []
 
     @queue.handler
     async def race(job):
@@ -178,43 +171,3 @@ def test_a_run_names_the_step_that_keeps_it_from_waiting(order, monkeypatch, cap
         return (await asyncio.gather(step, job.sleep("nap", 1)))[0]
 
     assert run(blocking if order is thread_order else gathering).result == 1
-
-
-@pytest.mark.parametrize("is_caught", [False, True])
-def test_a_siblings_error_hides_no_permanent_error_that_has_ended_its_thread(is_caught):
-    both = threading.Barrier(2)
-
-    def fail(error):
-        both.wait(PATIENCE)
-        raise error
-
-    def order(job):
-        def charge():
-            with contextlib.suppress(trilog.PermanentError if is_caught else KeyError):
-                job.step("card", lambda _: fail(trilog.PermanentError()))
-
-        with ThreadPoolExecutor(2) as pool:
-            busy, card = (
-                pool.submit(job.step, "crm", lambda _: fail(OSError())),
-                pool.submit(charge),
-            )
-            return busy.result(), card.result()
-
-    assert type(run(order).errors[0]) is (OSError if is_caught else trilog.PermanentError)
-
-
-@pytest.mark.parametrize("is_seen", [False, True])
-def test_a_permanent_error_that_the_handler_has_taken_from_its_task_does_not_count(is_seen):
-    async def fail(error):
-        await asyncio.sleep(0)
-        raise error
-
-    async def order(job):
-        busy, _ = await asyncio.gather(
-            job.step("crm", lambda _: fail(OSError())),
-            job.step("coupon", lambda _: fail(trilog.PermanentError())),
-            return_exceptions=is_seen,
-        )
-        raise busy
-
-    assert type(run(order).errors[0]) is (OSError if is_seen else trilog.PermanentError)

@@ -54,15 +54,16 @@ def test_each_process_has_the_concurrency_and_a_blocked_one_gets_no_jobs(client,
 def test_the_hard_timeout_replaces_processes_and_spares_healthy_jobs(
     client, name, command, tmp_path
 ):
-    causes = {"sleeps": "limited", "blocks": "limited", "awaits": "awaiting"}
-    flags = "--hard-timeout", "--concurrency", "2"
+    causes = {"sleeps": "limited", "blocks": "limited", "awaits": "awaiting", "spins": "awaiting"}
+    inputs = {"blocks": "hold lock", "spins": "hold loop"}
+    flags = "--concurrency", "2"
     workers, neighbours, stuck = {}, {}, {}
     for cause in causes:
         workers[cause] = command("pool_app", *flags, QUEUE=f"{name}-{cause}")
         neighbours[cause] = client.queue(f"{name}-{cause}").add(["await", "go"])
     pids = {cause: process_of(job) for cause, job in neighbours.items()}
     for cause, queue in causes.items():
-        data = "hold lock" if cause == "blocks" else ["await", "never"]
+        data = inputs.get(cause, ["await", "never"])
         stuck[cause] = client.queue(f"{name}-{cause}-{queue}").add(data)
     for cause in causes:
         address = stuck[cause].address
@@ -74,8 +75,38 @@ def test_the_hard_timeout_replaces_processes_and_spares_healthy_jobs(
     eventually(lambda: not is_running(pids["blocks"]))
     (tmp_path / "go").touch()
     stayed = {cause: job.result(PATIENCE) == pids[cause] for cause, job in neighbours.items()}
-    assert stayed == {"sleeps": True, "blocks": False, "awaits": True}
+    assert stayed == {"sleeps": True, "blocks": False, "awaits": True, "spins": True}
     eventually(lambda: not any(map(is_running, pids.values())))
+
+
+def test_a_process_starts_no_job_that_would_prolong_a_handler_after_its_timeout(
+    client, name, command
+):
+    command("pool_app:plain", TIMEOUT="2")
+    stuck, *others = client.queue(name, timeout=2).add_many([["await", "never"], None, None])
+    pid = process_of(stuck)
+    assert pid not in [job.result(PATIENCE) for job in others]
+    eventually(lambda: not is_running(pid))
+
+
+def test_without_the_hard_timeout_a_process_outlasts_such_a_handler(client, name, command):
+    command("pool_app:plain", "--no-hard-timeout", TIMEOUT="2")
+    stuck, other = client.queue(name, timeout=2).add_many([["await", "never"], None])
+    assert process_of(stuck) == other.result(PATIENCE)
+
+
+def test_a_process_goes_on_serving_until_there_is_room_for_its_replacement(
+    client, name, command, tmp_path
+):
+    worker, pids = command("pool_app:plain", "pool_app:limited"), []
+    for file in ("first", "second"):
+        pids.append(process_of(client.queue(name).add(["await", file])))
+        stuck = client.queue(f"{name}-limited").add(["await", "never"])
+        eventually(lambda stuck=stuck: stuck.status().ended)
+        worker.await_output(f"Handler process {pids[0]} is replaced")
+    assert client.queue(f"{name}-limited").add(None).result(PATIENCE) == pids[1]
+    (tmp_path / "first").touch()
+    worker.await_output(f"Handler process {pids[1]} is replaced")
 
 
 def test_a_process_is_replaced_after_its_jobs_or_its_memory(client, name, command):

@@ -294,7 +294,7 @@ def test_a_failure_in_the_pool_of_a_step_does_not_block_that_step(orders, shop, 
         with ThreadPoolExecutor() as pool:
             job.step("all", lambda _: pool.submit(shop.step, job, "ship", busy=True).result())
 
-    assert (run_job(orders, None).state, shop.effects) == ("done", ["ship"])
+    assert (run_job(orders, None, version=0).state, shop.effects) == ("done", ["ship"])
 
 
 def test_a_failed_step_of_middleware_is_retried(orders, shop):
@@ -316,7 +316,7 @@ def test_a_retry_around_a_step_is_told_that_the_workflow_retries(orders, shop):
                 shop.step(job, "declined")
 
     errors = run_job(orders, None).errors
-    assert ["A workflow retries its steps itself" in str(one) for one in errors] == [True] * 3
+    assert ["The worker retries steps itself" in str(one) for one in errors] == [True] * 3
 
 
 def test_an_iterator_in_the_input_reaches_the_handler_unused():
@@ -326,31 +326,6 @@ def test_an_iterator_in_the_input_reaches_the_handler_unused():
     orders = trilog.Client("127.0.0.1:1").workflow("orders", input=Order)
     orders.handler(lambda job: list(job.data.items))
     assert run_job(orders, {"items": [1, 2]}).result == [1, 2]
-
-
-def test_a_queue_passes_no_error_of_its_check_of_defaults_to_the_handler(shop, monkeypatch):
-    outages = []
-
-    class Order(pydantic.BaseModel):
-        currency: str = "EUR"
-
-        def model_post_init(self, _):
-            if outages:
-                raise outages.pop()
-
-    queue = trilog.Client("127.0.0.1:1").queue("orders", steps=True, input=Order)
-    # Another producer omits the default.
-    monkeypatch.setattr(queue, "_message", lambda *_: {"text": "{}"})
-
-    @queue.handler
-    def fulfil(job):
-        job.step("charge", lambda _: outages.append(ConnectionError()))
-        try:
-            job.sleep("cooling off", 1)
-        except Exception:
-            shop.step(job, "refund")
-
-    assert (run_job(queue, {}).state, outages, shop.effects) == ("done", [], [])
 
 
 def test_the_collector_can_close_a_step_in_another_context(orders):

@@ -67,7 +67,7 @@ def test_a_wait_says_why_it_has_no_result(client, name):
     assert queue.cancel(id="a") == 1
     with fails_with("job_failed", "cancelled"):
         job.result()
-    queue.configure(keep_results=0)
+    queue.configure(keep_results=0, history=False)
     with fails_with("results_not_kept"):
         queue.add(3).result()
     assert (queue.delete(), queue.delete()) == (True, False)
@@ -248,7 +248,7 @@ def test_get_results_and_statistics(server, client, name, work, form):
 
 
 def test_large_numbers_keep_their_types(client, name, work):
-    queue, numbers = client.queue(name, steps=True), [1e300, -1.5e16, 10**16, 10**300]
+    queue, numbers = client.queue(name), [1e300, -1.5e16, 10**16, 10**300]
 
     @queue.handler
     def run(job):

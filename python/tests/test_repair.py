@@ -7,8 +7,8 @@ from processes import PATIENCE, eventually, fails_with
 from trilog.testing import run_job
 
 
-def test_a_rerun_takes_the_place_of_its_dead_original(client, name, work, caplog):
-    queue = client.queue(name, steps=True, history=True, retries=0)
+def test_a_rerun_takes_the_place_of_its_dead_original(client, name, work):
+    queue = client.queue(name, history=True, retries=0)
 
     @queue.handler
     def charge(job):
@@ -22,19 +22,18 @@ def test_a_rerun_takes_the_place_of_its_dead_original(client, name, work, caplog
     signalled.signal("early")
     assert queue.search(ended_until=timedelta(hours=1)).jobs == []
     report = queue.rerun(state="dead", ended_since=timedelta(hours=1))
-    assert (report.added, report.retired) == (2, 1)
-    [kept] = report.still_dead
-    assert (kept.reason, kept.addresses) == ("signals", [signalled.address])
+    assert (report.added, report.retired, report.still_dead) == (2, 2, [])
+    assert [
+        one.name for one in eventually(lambda: queue.job(id="b").history().timeline.signals)
+    ] == ["early"]
     queue.job(id="a").signal("paid", 7)
     assert queue.job(id="a").result(PATIENCE) == [7, {}]
     with fails_with("no_such_job", "it is done"):
         queue.rerun(id="a", state="dead")
-    queue.rerun(signalled.address)
-    assert "unconsumed signals" in caplog.text
 
 
 def test_retrying_a_repairable_child_continues_its_parent(client, name, work):
-    queue = client.queue(name, steps=True, retries=0)
+    queue = client.queue(name, retries=0)
     labels = []
 
     @queue.handler

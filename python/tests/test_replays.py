@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import dataclasses
 import itertools
 import threading
 
@@ -139,11 +140,11 @@ def test_a_replay_reports_lower_versions_and_warns_before_an_adoption(releases):
             raise trilog.PermanentError("declined")
         await job.wait_for("go")
 
-    queue = releases.deploy(handle, None)
-    for way in ("nested", "cursor", "dead"):
-        reaches(queue.add(way), "dead" if way == "dead" else "suspended")
-    with fails_with("invalid_argument", "no workflow with a version"):
-        replay_jobs(queue)
+    _, jobs = releases.begin(handle, 0, "nested", "cursor", "dead")
+    for job, state in zip(jobs, ("suspended", "suspended", "dead"), strict=True):
+        reaches(job, state)
+    with fails_with("invalid_argument", "not a queue"):
+        replay_jobs(releases.name)
     report = replay_jobs(releases.declare(handle, 1))
     assert [job.outcome for job in report.jobs] == ["continues", "continues", "throws"]
     assert len(report.warnings) == 2
@@ -161,6 +162,24 @@ def test_a_replay_runs_no_step_of_middleware(client, name):
     queue.add(None)
     eventually(lambda: queue.counts().ready)
     assert (replay_jobs(queue).jobs[0].next_calls, effects) == (["audit"], [])
+
+
+def test_a_replay_runs_no_step_after_it_has_met_a_new_default(client, name):
+    @dataclasses.dataclass
+    class Mail:
+        language: str = "en"
+
+    queue, effects = client.queue(name, input=Mail), []
+    queue.handler(lambda job: job.step("send", effects.append))
+    client.queue(name).add({})
+    eventually(lambda: queue.counts().ready)
+    assert (replay_jobs(queue).jobs[0].next_calls, effects) == (["send"], [])
+
+
+def test_a_local_run_calls_a_handler_without_steps_once():
+    queue, calls = trilog.Client().queue("mail"), []
+    queue.handler(calls.append)
+    assert (run_job(queue, None).state, len(calls)) == ("done", 1)
 
 
 def test_a_replay_gives_up_a_handler_that_hangs(client, name, monkeypatch):
@@ -247,10 +266,10 @@ def test_a_local_run_applies_the_timeout_of_a_step():
     assert run.failures["ask"].may_have_succeeded
 
 
-@pytest.mark.parametrize("version", [None, 1])
+@pytest.mark.parametrize("version", [0, 1])
 @pytest.mark.parametrize("error", [TimeoutError("slow"), trilog.PermanentError("declined")])
 def test_a_given_failure_may_have_succeeded_whenever_a_raised_one_may_have(version, error):
-    workflow = trilog.Client("127.0.0.1:1").workflow("trips", version=version, retries=1)
+    workflow = trilog.Client("127.0.0.1:1").queue("trips", retries=1)
 
     def book(_):
         raise error
@@ -262,4 +281,5 @@ def test_a_given_failure_may_have_succeeded_whenever_a_raised_one_may_have(versi
         except trilog.StepError as failure:
             return failure.may_have_succeeded
 
-    assert run_job(workflow, 1, failures={"book": error}).result is run_job(workflow, 1).result
+    given = run_job(workflow, 1, version=version, failures={"book": error})
+    assert given.result is run_job(workflow, 1, version=version).result

@@ -45,7 +45,7 @@ class Image:
 
 @pytest.mark.parametrize("is_async", [False, True])
 def test_a_job_frees_its_variables_without_the_collector(client, name, work, monkeypatch, is_async):
-    queue, images = client.queue(name, steps=True, retries=0, timeout=1), []
+    queue, images = client.queue(name, retries=0, timeout=1), []
     # pytest keeps every record with its traceback.
     monkeypatch.setattr(logging.getLogger("trilog"), "propagate", False)
 

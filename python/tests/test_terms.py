@@ -51,8 +51,8 @@ def test_the_refusals_of_a_server_name_the_queue(client, name):
     queue.add(1)
     for refused in (
         lambda: queue.add("x" * 1_100_000),
-        lambda: queue.configure(outcomes="outcomes"),
-        lambda: client.queue(f"{name}-steps", steps=True, keep_results=0).add(1),
+        lambda: queue.configure(keep_results=1),
+        lambda: client.queue(f"{name}-steps", keep_results=1, history=True).add(1),
     ):
         with pytest.raises(TrilogError) as raised:
             refused()

@@ -25,8 +25,8 @@ class Parcel:
     item: str
 
 
-orders = client.queue("orders", input=list[str], output=list[Parcel], steps=True, backoff=DAY)
-packing = trilog.AsyncClient(**LOGIN).queue("packing", input=str, output=Parcel, steps=True)
+orders = client.queue("orders", input=list[str], output=list[Parcel], backoff=DAY)
+packing = trilog.AsyncClient(**LOGIN).queue("packing", input=str, output=Parcel)
 mail = client.queue("mail")
 
 
@@ -76,7 +76,7 @@ def test_a_job_runs_with_its_children_without_a_server(trilog_run):
 
 def test_a_job_that_cannot_end_does_not_block_the_test(trilog_run):
     def run(handler, **options):
-        queue = client.queue("any", steps=True)
+        queue = client.queue("any")
         queue.handler(handler)
         return trilog_run(queue, None, **options)
 
@@ -91,7 +91,7 @@ def test_a_job_that_cannot_end_does_not_block_the_test(trilog_run):
         run(lambda job: pytest.fail("for the test"))
     with fails_with("invalid_argument", "not ended after 10,000 runs"):
         run(release)
-    with fails_with("invalid_argument", "does not have steps"):
+    with fails_with("invalid_argument", "queue mail: it has no handler"):
         run(lambda job: job.children("all", [mail.child(1)]))
     with fails_with("invalid_argument", "option signal: it is unknown"):
         run(release, signal="go")
@@ -102,7 +102,7 @@ def test_a_job_that_cannot_end_does_not_block_the_test(trilog_run):
 
 
 def test_children_have_the_limits_of_a_server(trilog_run):
-    parent, child = client.queue("parent", steps=True, retries=0), client.queue("child", steps=True)
+    parent, child = client.queue("parent", retries=0), client.queue("child")
     child.handler(lambda job: "x" * 50_000)
 
     @parent.handler
@@ -124,7 +124,7 @@ def test_children_have_the_limits_of_a_server(trilog_run):
 
 
 def test_the_runs_of_an_async_handler_share_one_event_loop(trilog_run):
-    queue, loops = client.queue("any", steps=True), []
+    queue, loops = client.queue("any"), []
 
     @queue.handler
     async def nap(job):
@@ -135,7 +135,7 @@ def test_the_runs_of_an_async_handler_share_one_event_loop(trilog_run):
         trilog_run(queue, None)
 
     trilog_run(queue, None)
-    assert loops == [loops[0]] * 2 and loops[0].is_closed()
+    assert loops == [loops[0]] * 3 and loops[0].is_closed()
     with fails_with("invalid_argument", "Await run_job_async"):
         asyncio.run(inside_a_loop())
 
@@ -178,16 +178,16 @@ def test_a_server_that_cannot_start_says_why(tmp_path):
 
 
 def test_a_handler_resumes_from_a_given_cursor(trilog_run):
-    queue = client.queue("any", steps=True)
+    queue = client.queue("any")
 
-    @queue.handler
     def resume(job):
         page = job.saved("page")
         job.save("page", page + 1)
         return page
 
+    queue.handler(lambda job: job.step("pages", lambda _: resume(job)))
     run = trilog_run(queue, None, cursors={"page": 7})
-    assert (run.result, run.steps) == (7, {"page": 8})
+    assert (run.result, run.steps) == (7, {"page": 8, "pages": 7})
 
 
 def test_a_test_finds_the_jobs_that_its_application_has_added(trilog_server):
@@ -201,7 +201,7 @@ def test_a_test_finds_the_jobs_that_its_application_has_added(trilog_server):
 
     hooks.add({"name": "Müller"}, id="order-42", key="shop")
     mail.add("welcome", id="order-43")
-    mail.configure(keep_results=0)
+    mail.configure(keep_results=0, history=False)
     trilog_server.work(hooks)
     trilog_server.idle(hooks)
     [job] = hooks.search(text="MÜLLER", since=timedelta(hours=1), until=None).jobs
@@ -228,7 +228,7 @@ def test_a_test_finds_the_jobs_that_its_application_has_added(trilog_server):
 
 
 def test_a_test_reads_the_history_of_a_job(trilog_server):
-    orders = client.queue("orders", history=True, steps=True, backoff=0)
+    orders = client.queue("orders", history=True, backoff=0)
 
     @orders.handler
     def charge(job):

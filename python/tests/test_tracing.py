@@ -63,8 +63,8 @@ def add_in_request(queue, tenant, data, **options):
 
 @pytest.mark.parametrize("is_async", [False, True])
 def test_one_trace_covers_a_request_its_attempts_steps_and_children(traced, name, work, is_async):
-    orders = traced.queue(name, steps=True, backoff=0)
-    parts = traced.queue(f"{name}-parts", steps=True)
+    orders = traced.queue(name, backoff=0)
+    parts = traced.queue(f"{name}-parts")
     parts.handler(lambda job: baggage.get_baggage("tenant"))
 
     def charge(job):
@@ -193,7 +193,7 @@ def test_a_job_keeps_its_own_context_and_an_untraced_client_adds_none(
 
 
 def test_children_carry_as_much_of_the_context_as_their_limit_allows(traced, name, work):
-    parents, parts = traced.queue(name, steps=True, retries=0), traced.queue("bits", steps=True)
+    parents, parts = traced.queue(name, retries=0), traced.queue("bits")
     parts.handler(lambda job: sorted(job.headers.keys() & {"baggage", "traceparent"}))
     parents.handler(lambda job: job.children("all", [parts.child("x" * job.data)] * 20)[0].result)
     work(parents, parts)
@@ -207,7 +207,7 @@ def test_only_a_client_that_traces_needs_opentelemetry(server, name):
 import sys, threading
 sys.modules["opentelemetry"] = None
 import trilog
-queue = trilog.Client("{server.address}").queue("{name}", steps=True)
+queue = trilog.Client("{server.address}").queue("{name}")
 queue.handler(lambda job: job.step("double", lambda _: 2 * job.data))
 threading.Thread(target=trilog.Worker(queue).run, daemon=True).start()
 print(queue.add(21).result({PATIENCE}))

@@ -73,9 +73,8 @@ async def discards_and_restarts(job):
         await job.restart(bool(job.step("a", one)))
 
 
-@pytest.mark.parametrize("has_steps", [False, True])
-def test_a_queue_warns_once(has_steps, caplog):
-    queue = client.queue("unawaited", retries=0, steps=has_steps)
+def test_a_queue_warns_once(caplog):
+    queue = client.queue("unawaited", retries=0)
     queue.handler(discards)
     assert [run_job(queue, None).state for _ in range(2)] == ["done", "done"]
     assert caplog.text.count("has called job.step('a') without awaiting it") == 1

@@ -1,13 +1,15 @@
-"""These tests retry a saga that has begun to compensate, under the handler of another release."""
+"""These tests retry a saga of version 0 that has begun to compensate, under another handler."""
 
 import asyncio
 import contextlib
 import inspect
+import re
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from processes import PATIENCE, eventually
+from releases import add_without_version, mismatch_of
 
 import trilog
 from trilog._steps import uncalled_steps
@@ -36,8 +38,8 @@ def retried(client, name, work):
             return await handle(job)
 
         queue.handler(handle_async if inspect.iscoroutinefunction(first) else handle)
+        [job] = add_without_version(queue, None)
         work(queue)
-        job = queue.add(None)
         with pytest.raises(trilog.JobFailedError):
             job.result(PATIENCE)
         calls.clear()
@@ -194,8 +196,8 @@ def test_a_job_begins_nothing_under_a_handler_that_skips_its_failed_step(
 ):
     monkeypatch.setattr(uncalled_steps, "PATIENCE", 0.01)
     job, calls = retried(first, second)
-    with pytest.raises(trilog.JobFailedError, match=REFUSAL):
-        job.result(PATIENCE)
+    mismatch = mismatch_of(job)
+    assert mismatch["held"] and re.match(REFUSAL, mismatch["reason"])
     assert calls == []
 
 

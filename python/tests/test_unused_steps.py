@@ -9,7 +9,8 @@ import pytest
 from processes import PATIENCE, eventually
 
 import trilog
-from trilog._steps import lazy_steps
+from trilog import _job
+from trilog._steps import input_defaults, lazy_steps
 
 
 @dataclass
@@ -22,6 +23,9 @@ def test_a_job_without_calls_creates_no_steps(client, name, work, form, monkeypa
         return job.data.number
 
     monkeypatch.delattr(lazy_steps, "Steps")
+    for order in ("ThreadOrder", "TaskOrder"):
+        monkeypatch.delattr(_job, order)
+    monkeypatch.delattr(input_defaults, "_written")
     queue = client.workflow(name, input=Order, version=1, retries=0)
     queue.handler(form(handler))
     work(queue)

@@ -138,30 +138,65 @@ def test_a_job_without_a_version_keeps_its_rules_after_an_adoption(releases):
         await job.wait_for("go")
 
     async def second(job):
+        job.waive("go")
         await job.save("phase", 1)
         await job.step("outer", lambda _: releases.step(job, "inner"))
         return job.version
 
-    queue = releases.deploy(first, None)
-    plain, failed = (reaches(queue.add(has_failed), "suspended") for has_failed in (False, True))
-    releases.deploy(second, 1, backoff=3600)
+    queue, jobs = releases.begin(first, 0, False, True)
+    plain, failed = (reaches(job, "suspended") for job in jobs)
+    releases.deploy(second, 1)
     queue.retry(state="suspended")
     assert plain.result(PATIENCE) == 0
     mismatch = mismatch_of(failed)
-    assert not mismatch["held"] and "branch on job.waive('check')" in mismatch["reason"]
+    assert mismatch["held"] and "branch on job.waive('check')" in mismatch["reason"]
 
 
-@pytest.mark.parametrize("version", [None, 1])
+@pytest.mark.parametrize("has_wait_ended", [False, True])
+def test_a_job_whose_caught_failure_was_never_stored_does_not_ship(releases, has_wait_ended):
+    async def refunded(job):
+        await releases.step(job, "refund")
+        await job.wait_for("go")
+        if has_wait_ended:
+            raise trilog.Release(delay=3600)
+
+    def fulfilment(is_mended):
+        async def handle(job):
+            is_reserved = not (is_mended and job.waive("refund"))
+            if is_reserved:
+                await releases.step(job, "reserve")
+            await job.wait_for("go")
+            if is_reserved:
+                await releases.step(job, "ship")
+
+        return handle
+
+    queue, [job] = releases.begin(refunded, 0, None)
+    reaches(job, "suspended")
+    if has_wait_ended:
+        job.signal("go")
+        reaches(job, "delayed")
+    releases.deploy(fulfilment(is_mended=False), 1, retries=0)
+    queue.retry(address=job.address) if has_wait_ended else job.signal("go")
+    mismatch = mismatch_of(job)
+    assert mismatch["held"] and "has reached wait 'go'" in mismatch["reason"]
+    releases.deploy(fulfilment(is_mended=True), 1)
+    queue.retry(address=job.address)
+    job.result(PATIENCE)
+    assert releases.effects == ["refund"]
+
+
+@pytest.mark.parametrize("version", [0, 1])
 def test_a_run_that_awaits_its_verdict_occupies_no_slot(releases, version, monkeypatch):
     async def first(job):
         with contextlib.suppress(trilog.StepError):
             await releases.step(job, "receipt", DECLINED)
         await job.wait_for("go")
 
-    queue = releases.deploy(first, version)
-    stopped = [reaches(queue.add(None), "suspended") for _ in range(3)]
+    queue, jobs = releases.begin(first, version, None, None, None)
+    stopped = [reaches(job, "suspended") for job in jobs]
     monkeypatch.setattr(uncalled_steps, "PATIENCE", 10 * PATIENCE)
-    releases.deploy(order(releases, "ship"), version)
+    releases.deploy(order(releases, "ship"), 1)
     queue.retry(state="suspended")
     for job in stopped:
         reaches(job, "running")
@@ -358,12 +393,12 @@ def test_a_loop_that_repeats_a_name_behind_a_cursor_is_reported(releases, caplog
             await job.save("page", page + 1)
             await job.wait_for(f"go {page}")
 
-    job = reaches(releases.deploy(handle, None).add(None), "suspended")
-    job.signal("go 0")
+    _, [job] = releases.begin(handle, 0, None)
+    reaches(job, "suspended").signal("go 0")
     eventually(lambda: "right after replaying step 'fetch'" in caplog.text)
 
 
-@pytest.mark.parametrize("version", [None, 1])
+@pytest.mark.parametrize("version", [0, 1])
 @pytest.mark.parametrize("way", ["first completed", "left running", "cancel", "cancel and await"])
 def test_a_raced_wait_is_reported_before_another_step(client, name, way, version, caplog):
     releases = Releases(client, name, lambda handler: handler)
@@ -382,8 +417,8 @@ def test_a_raced_wait_is_reported_before_another_step(client, name, way, version
         await releases.step(job, "act")
 
     try:
-        job = releases.deploy(handle, version, retries=1).add(None)
-        if version is None:
+        _, [job] = releases.begin(handle, version, None, retries=1)
+        if version == 0:
             eventually(lambda: releases.effects)
             assert "has wait 'stop' in a race" in caplog.text
         else:
@@ -394,12 +429,8 @@ def test_a_raced_wait_is_reported_before_another_step(client, name, way, version
         releases.stop()
 
 
-def test_only_a_workflow_has_a_version_which_is_a_positive_number():
-    client = trilog.Client()
-    for declare in (client.queue, client.event("orders").subscription):
-        with fails_with("invalid_argument", "only a workflow has one"):
-            declare("mail", version=1)
-    for declare in (client.workflow, trilog.AsyncClient().event("orders").workflow):
+def test_a_version_is_a_positive_number():
+    for declare in (trilog.Client().queue, trilog.AsyncClient().event("orders").subscription):
         for version in (0, True, 1.5, "1"):
             with fails_with("invalid_argument", "option version"):
                 declare("mail", version=version)

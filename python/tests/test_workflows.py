@@ -26,36 +26,61 @@ def failing(calls, error):
     return step
 
 
-def test_a_workflow_has_its_defaults(client, name, work):
-    queue = client.workflow(name)
-    queue.handler(lambda job: job.step("one", lambda _: 1))
+def test_a_queue_and_a_workflow_are_declared_by_one_function():
+    for client in (trilog.Client, trilog.AsyncClient):
+        assert client.workflow is client.queue
+    for event in (trilog.Event, trilog.AsyncEvent):
+        assert event.workflow is event.subscription
+
+
+@pytest.mark.parametrize("options", [{}, {"steps": True}, {"workflow": True}, {"version": None}])
+def test_a_queue_has_steps_a_version_a_timeout_and_a_history(client, name, work, options):
+    queue = client.queue(name, **options)
+    queue.handler(lambda job: job.step("one", lambda _: job.version))
     work(queue)
     assert queue.add(None).result(PATIENCE) == 1
     settings = queue.describe()["settings"]
     assert (settings["workflow"], settings["steps"]) == (True, True)
-    assert settings["timeout_seconds"] == 3_600
+    assert (settings["timeout_seconds"], settings["keep_results_seconds"]) == (3_600, 3_600)
     assert settings["history"]["topic"] == f"{name}.history"
-    with fails_with("invalid_argument", "option steps"):
-        client.workflow(name, steps=False)
 
 
-def test_a_starting_workflow_keeps_the_history_that_exists(client, name, work):
-    earlier = client.queue(name, steps=True, history=trilog.History(topic=f"{name}-old"))
-    earlier.add(None)
-    queue = client.workflow(name)
-    queue.handler(lambda job: None)
+@pytest.mark.parametrize("option", ["steps", "workflow"])
+def test_steps_cannot_be_switched_off(client, name, option):
+    for declare in (client.queue, client.event(f"{name}-event").subscription):
+        with fails_with("invalid_argument", f"option {option}"):
+            declare(name, **{option: False})
+    with fails_with("invalid_argument", f"option {option}"):
+        client.queue(name).configure(**{option: False})
+
+
+def test_a_starting_worker_keeps_the_history_that_exists(client, name, work):
+    client.queue(name, history=trilog.History(topic=f"{name}-old", inputs=False)).add(None)
+    for settings in ({}, {"history": trilog.History(topic=f"{name}-old", keep=600)}):
+        queue = client.queue(name, **settings)
+        queue.handler(lambda job: None)
+        assert work(queue).ready.wait(PATIENCE)
+        history = queue.describe()["settings"]["history"]
+        assert (history["topic"], history["inputs"]) == (f"{name}-old", False)
+
+
+def test_without_results_only_the_value_of_a_child_is_sent(client, name, work):
+    queue, seen = client.queue(name, keep_results=0, retries=0), []
+
+    @queue.handler
+    def handle(job):
+        if job.parent:
+            return job.data * 2
+        seen.extend(child.result for child in job.children("parts", [queue.child(21)]))
+        # A value that is sent would make the job dead.
+        return object()
+
+    assert (run_job(queue, None).state, seen[0]) == ("done", 42)
+    seen.clear()
     work(queue)
-    eventually(lambda: queue.describe()["settings"]["workflow"])
-    assert queue.describe()["settings"]["history"]["topic"] == f"{name}-old"
-
-
-def test_a_starting_workflow_resets_an_omitted_timeout_and_says_so(client, name, work, caplog):
-    client.workflow(name, timeout=300).add(None)
-    queue = client.workflow(name)
-    queue.handler(lambda job: None)
-    work(queue)
-    eventually(lambda: "has reset an omitted setting: timeout 5m" in caplog.text)
-    assert queue.describe()["settings"]["timeout_seconds"] == 3_600
+    queue.add(None)
+    eventually(lambda: queue.counts().completed == 2)
+    assert seen == [42]
 
 
 def test_a_subscription_can_be_a_workflow(client, name, work):
@@ -75,7 +100,7 @@ def test_a_subscription_can_be_a_workflow(client, name, work):
 
 
 def test_a_caught_step_is_retried_first_and_never_runs_after_its_compensation(client, name, work):
-    queue, ships, errors = client.workflow(name, backoff=0.01), [], []
+    queue, ships, errors = client.queue(name, backoff=0.01), [], []
 
     @queue.handler
     def fulfil(job):
@@ -89,13 +114,13 @@ def test_a_caught_step_is_retried_first_and_never_runs_after_its_compensation(cl
 
     work(queue)
     job = queue.add(None)
-    assert job.result(PATIENCE) == ["ship", "ConnectionError", "503", False]
+    assert job.result(PATIENCE) == ["ship", "ConnectionError", "503", True]
     assert (len(ships), errors) == (3, [(trilog.StepError, True)] * 2)
 
 
 @pytest.mark.parametrize("request_class", [trilog.Release, trilog.Retry, ValueError])
 def test_except_exception_sees_no_failure_that_is_retried(client, name, request_class):
-    queue, calls = client.workflow(name), []
+    queue, calls = client.queue(name), []
 
     def ship(_):
         calls.append(1)
@@ -117,7 +142,7 @@ def test_except_exception_sees_no_failure_that_is_retried(client, name, request_
 
 
 def test_a_retry_runs_the_step_again_of_which_a_job_has_died(client, name, work):
-    queue, provider = client.workflow(name, retries=0), {}
+    queue, provider = client.queue(name, retries=0), {}
     queue.handler(lambda job: job.step("charge", lambda _: provider["receipt"]))
     work(queue)
     job = queue.add(None)
@@ -130,7 +155,7 @@ def test_a_retry_runs_the_step_again_of_which_a_job_has_died(client, name, work)
 
 
 def test_an_error_of_a_wait_is_retried_instead_of_caught(client, name):
-    queue = client.workflow(name, retries=1)
+    queue = client.queue(name, retries=1)
 
     @queue.handler
     def fan_out(job):
@@ -144,7 +169,7 @@ def test_an_error_of_a_wait_is_retried_instead_of_caught(client, name):
 
 
 def test_each_stored_step_restarts_the_timeout(client, name, work):
-    queue, calls = client.workflow(name, timeout=2, retries=0), []
+    queue, calls = client.queue(name, timeout=2, retries=0), []
 
     @queue.handler
     def mail(job):
@@ -157,7 +182,7 @@ def test_each_stored_step_restarts_the_timeout(client, name, work):
 
 
 def test_a_step_may_have_succeeded_if_a_timeout_has_cut_it_off(client, name, work):
-    queue, calls = client.workflow(name, timeout=1, backoff=0.01), []
+    queue, calls = client.queue(name, timeout=1, backoff=0.01), []
 
     def charge(job):
         calls.append(1)
@@ -180,7 +205,7 @@ def test_a_step_may_have_succeeded_if_a_timeout_has_cut_it_off(client, name, wor
 
 
 def test_a_parent_is_told_only_of_a_permanent_failure(client, name, work):
-    queue, labels = client.workflow(name, retries=0), []
+    queue, labels = client.queue(name, retries=0), []
 
     def label(job):
         if job.data == "no address":
@@ -206,7 +231,7 @@ def test_a_parent_is_told_only_of_a_permanent_failure(client, name, work):
 
 
 def test_an_id_lasts_until_its_job_has_finished(client, name):
-    queue = client.workflow(name)
+    queue = client.queue(name)
 
     def outlasts_its_lifetime():
         first = queue.add(1, id=(id := str(uuid.uuid4())), unique_for=0.05)
@@ -240,37 +265,36 @@ def declare_basket(queue, runs):
 
 def test_a_generated_default_is_equal_in_all_runs(client, name, work):
     runs = []
-    work(declare_basket(client.workflow(name, input=Basket), runs))
-    client.workflow(name).add({"orders": [{"item": "tea"}]}).result(PATIENCE)
+    work(declare_basket(client.queue(name, input=Basket), runs))
+    client.queue(name).add({"orders": [{"item": "tea"}]}).result(PATIENCE)
     assert runs == [runs[0]] * 2
     assert runs[1].secret.get_secret_value() == "hidden"
 
 
-def test_a_queue_warns_once_about_a_generated_default(client, name, work, caplog):
-    work(declare_basket(client.queue(name, input=Basket, steps=True), []))
-    for _ in range(2):
-        client.queue(name, steps=True).add({"orders": [{"item": "tea"}]}).result(PATIENCE)
-    assert caplog.text.count("another value for data.orders.0.reference") == 1
+def test_a_constant_default_is_stored_only_with_a_step_and_as_it_was(client, name, work):
+    @dataclass
+    class Mail:
+        wait: bool
+        language: str = "en"
 
-
-def test_a_queue_warns_once_about_a_caught_step_and_an_expiring_id(client, name, caplog):
-    queue = client.queue(name, steps=True)
+    queue = client.queue(name, input=Mail)
 
     @queue.handler
-    def fulfil(job):
-        with pytest.raises(OSError, match="503"):
-            job.step("ship", failing([], OSError("503")))
-        job.sleep("week", 7 * 86_400)
+    def send(job):
+        job.data.language = "changed"
+        if job.data.wait:
+            job.wait_for("go")
 
-    for _ in range(2):
-        run_job(queue, None, id="order")
-    warnings = [text for text in caplog.messages if "client.workflow" in text]
-    assert ["although step 'ship'" in warnings[0], "id expires" in warnings[1]] == [True, True]
-    assert len(warnings) == 2
+    work(queue)
+    quick, waiting = (client.queue(name).add({"wait": wait}) for wait in (False, True))
+    quick.result(PATIENCE)
+    assert quick.history().steps == []
+    eventually(lambda: waiting.status().state == "suspended")
+    assert waiting.timeline()["steps"][0]["value"] == [[["language"], "en"]]
 
 
 def test_a_gather_that_has_failed_begins_no_wait(client, name, caplog):
-    queue = client.workflow(name)
+    queue = client.queue(name)
 
     @queue.handler
     async def approve(job):
@@ -288,7 +312,7 @@ def test_a_gather_that_has_failed_begins_no_wait(client, name, caplog):
 
 
 def test_a_test_can_give_a_step_its_failure(client, name):
-    queue = client.workflow(name)
+    queue = client.queue(name)
 
     @queue.handler
     def order(job):
@@ -301,7 +325,7 @@ def test_a_test_can_give_a_step_its_failure(client, name):
 
 
 def test_a_stopping_worker_releases_a_long_loop_between_two_steps(client, name, work):
-    queue, calls, has_begun = client.workflow(name, retries=0), [], threading.Event()
+    queue, calls, has_begun = client.queue(name, retries=0), [], threading.Event()
 
     def mail(step):
         calls.append(step.name)
@@ -319,7 +343,7 @@ def test_a_stopping_worker_releases_a_long_loop_between_two_steps(client, name, 
 
 @pytest.mark.parametrize("is_async", [False, True])
 def test_a_failed_step_frees_its_variables(client, name, work, monkeypatch, is_async):
-    queue, images = client.workflow(name, retries=1, backoff=0.01), []
+    queue, images = client.queue(name, retries=1, backoff=0.01), []
     monkeypatch.setattr(logging.getLogger("trilog"), "propagate", False)
 
     def resize(_):

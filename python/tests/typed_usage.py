@@ -108,7 +108,7 @@ async def inspect(queue: trilog.AsyncQueue[Order, int]) -> None:
 monthly = trilog.Client().workflow("monthly", version=1, input=int)
 assert_type(monthly, trilog.Queue[int, Any])
 assert_type(paid.workflow("invoice", version=2, output=int), trilog.Subscription[Order, int])
-trilog.Client().queue("plain", version=1)  # type: ignore[call-overload]
+assert_type(trilog.Client().queue("mail", version=2, input=int), trilog.Queue[int, Any])
 
 
 async def renew(job: trilog.AsyncJob[int]) -> int:

@@ -12,7 +12,7 @@ from decimal import Decimal
 import trilog
 
 LOSSY = [float("nan"), (1, 2), {7: "a"}, Decimal("1.10"), {1}, b"bytes"]
-SETTINGS = {"steps": True, "retries": 0, "strict_values": True}
+SETTINGS = {"retries": 0, "strict_values": True}
 client = trilog.Client()
 queues = {name: client.queue(name, **SETTINGS) for name in ("typescript", "python", "http")}
 python, reports = queues["python"], client.queue("reports")
@@ -29,12 +29,12 @@ def pass_on(job):
         report(job, headers["path"], job.data)
         return job.data
     step = job.step("step", lambda _: job.data)
-    if job.saved("cursor", ...) is ...:
-        job.save("cursor", job.data)
+    job.step("save", lambda _: job.save("cursor", job.data))
     signal = job.wait_for("signal")
     child = queues[headers["child"]].child(job.data, headers={**headers, "path": "child"})
     [outcome] = job.children("children", [child])
-    seen = {"input": job.data, "step": step, "cursor": job.saved("cursor"), "signal": signal.value}
+    cursor = job.step("read", lambda _: job.saved("cursor"))
+    seen = {"input": job.data, "step": step, "cursor": cursor, "signal": signal.value}
     for path, value in {**seen, "outcome": outcome.result}.items():
         report(job, path, value)
     return job.data

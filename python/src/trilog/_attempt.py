@@ -1,7 +1,9 @@
 """One attempt of a job, as its handler and its worker share it."""
 
+import asyncio
 import threading
 from collections.abc import Callable
+from concurrent.futures import Future
 from typing import TYPE_CHECKING, Any, NamedTuple, NotRequired, Protocol, TypedDict
 
 from ._attempt_log import AttemptLog, Line
@@ -15,6 +17,10 @@ if TYPE_CHECKING:
     from ._tracing import AttemptTrace
 
 _RETRY_SECONDS = 0.5
+
+
+class LostLeaseError(TrilogError):
+    """The lease of an attempt could not be renewed."""
 
 
 class Terms(TypedDict):
@@ -42,7 +48,16 @@ class Reporter(Protocol):
 
     def report_line(self, address: str, line: Line) -> None: ...
 
+    def report_late_success(self, attempt: Attempt, fields: Fields) -> None:
+        """Reports that the handler has done its work, although the attempt has lost its lease."""
+
     def is_stopping(self) -> bool: ...
+
+    def is_signalled(self) -> bool:
+        """Whether SIGINT or SIGTERM may have caused a failure that happens now."""
+
+    def ask_for_signals(self) -> Future[None] | None:
+        """Returns a future after which `is_signalled` is up to date, unless it is so already."""
 
     def is_draining(self) -> bool:
         """Whether the worker is stopping, and may not have the time for another step."""
@@ -109,6 +124,8 @@ class Attempt:
         #: The job that the handler has received. It is kept only for the queue's hooks.
         self.view: Any = None
         self.aborted_at: float | None = None
+        #: Whether the handler may know of an abort, so that its return does not prove a success.
+        self.has_told_handler = False
         self.is_waiting = False
         #: Whether the job is cancelled as soon as this attempt ends.
         self.is_cancelling = False
@@ -127,6 +144,11 @@ class Attempt:
     def is_draining(self) -> bool:
         """Whether no further step may start."""
         return self.is_cancelling or self.reporter.is_draining()
+
+    @property
+    def needs_result(self) -> bool:
+        """A parent receives the result of its child, even from a queue that keeps none."""
+        return self.terms["keeps_results"] or "parent" in self.job
 
     def start_trace(self) -> None:
         """Starts the attempt's span in the current context, which must be the handler's own."""
@@ -153,11 +175,9 @@ class Attempt:
         cause = reason if cause is None else cause
         if self.hold is not None:
             route, fields = "release", self.hold.fields
-        elif route == "retry" and self.match.refusal is not None:
-            fields = {**fields, "mismatch": True}
         if route in ("retry", "reject"):
             self.failure = cause
-        if self.queue.is_workflow and route in ("retry", "release", "reject"):
+        if route in ("retry", "release", "reject"):
             fields = {**fields, "steps_ended": not self.unstored_steps}
             if route == "reject":
                 fields["awaits_repair"] = self._awaits_repair(cause)
@@ -188,6 +208,16 @@ class Attempt:
             return False
         self.interrupt(now)
         return True
+
+    @property
+    def may_succeed_late(self) -> bool:
+        """Whether the attempt has lost its lease, which its handler has not noticed."""
+        return isinstance(self.end_reason, LostLeaseError) and not self.has_told_handler
+
+    def cancel_task(self, task: asyncio.Task[Any]) -> None:
+        """A handler may catch its cancellation, and return without having done its work."""
+        self.has_told_handler = True
+        task.cancel()
 
     def interrupt(self, now: float) -> None:
         """Tells the handler to stop, once. It may outlast its attempt, as in a `finally` block."""
@@ -235,4 +265,5 @@ class Attempt:
 
     def require_running(self) -> None:
         if self.end_reason is not None:
+            self.has_told_handler = True
             raise self.end_reason

@@ -10,7 +10,7 @@ from ._definition import Definition
 from ._event import AsyncEvent, Declarations, Event, EventDefinition
 from ._feeds import AsyncFeed, Closings, Feed
 from ._middleware import DeclaredMiddleware, Middleware, declare_middleware
-from ._options import Duration, Settings, fields_of
+from ._options import Duration, Settings, settings_fields
 from ._queue import AsyncQueue, Queue
 from ._reader import AsyncReader, Reader, ReaderOptions, Records, find_offset
 from ._records import Input, Output
@@ -21,7 +21,6 @@ from ._store.holders import Holders, LockHolder, lock_key, read_holder
 from ._store.kv import AsyncKeyValueStore, KeyValueStore
 from ._store.locks import Lock, PendingLock, acquire
 from ._transport import Transport
-from ._workflow import as_workflow, checked_version, require_no_version
 
 
 class _BaseClient:
@@ -39,24 +38,24 @@ class _BaseClient:
     def _declare_queue(
         self,
         name: str,
+        version: int | None,
         input: Any,
         output: Any,
         invalid_input_grace: Duration | None,
-        partitions: int,
+        partitions: int | None,
         strict_values: bool,
         settings: Settings,
     ) -> Definition:
-        require_no_version(settings)
-        connection, fields = self._transport.connection, fields_of(settings, Settings)
+        connection, fields = self._transport.connection, settings_fields(settings)
         definition = Definition(connection, name, input, output, partitions, fields)
         definition.client_middleware = self._middleware
-        definition.set_grace(invalid_input_grace)
+        definition.set_own_options(version, invalid_input_grace)
         definition.strict_values = strict_values
         self._declarations.add_queue(definition)
         return definition
 
     def _declare_event(
-        self, name: str, input: Any, partitions: int, strict_values: bool
+        self, name: str, input: Any, partitions: int | None, strict_values: bool
     ) -> EventDefinition:
         definition = EventDefinition(self._transport.connection, name, input, None, partitions, {})
         self._declarations.add_event(definition)
@@ -85,10 +84,11 @@ class Client(_BaseClient):
         self,
         name: str,
         *,
+        version: int | None = 1,
         input: type[Input] | None = None,
         output: type[Output] | None = None,
         invalid_input_grace: Duration | None = None,
-        partitions: int = 1,
+        partitions: int | None = None,
         strict_values: bool = False,
         **settings: Unpack[Settings],
     ) -> Queue[Input, Output]: ...
@@ -98,10 +98,11 @@ class Client(_BaseClient):
         self,
         name: str,
         *,
+        version: int | None = 1,
         input: TypeForm[Input] = ...,
         output: TypeForm[Output] = ...,
         invalid_input_grace: Duration | None = None,
-        partitions: int = 1,
+        partitions: int | None = None,
         strict_values: bool = False,
         **settings: Unpack[Settings],
     ) -> Queue[Input, Output]: ...
@@ -109,88 +110,40 @@ class Client(_BaseClient):
         self,
         name: str,
         *,
+        version: int | None = 1,
         input: Any = None,
         output: Any = None,
         invalid_input_grace: Duration | None = None,
-        partitions: int = 1,
+        partitions: int | None = None,
         strict_values: bool = False,
         **settings: Unpack[Settings],
     ) -> Queue[Any, Any]:
         """Declares a queue. `input` and `output` are the types to check and convert JSON to.
 
-        The queue is created on first use, with this number of `partitions`.
-
-        A value that would arrive changed causes a warning, or is refused with `strict_values`.
-
-        For `invalid_input_grace` after a job was due, a worker releases it if its input does not
-        fit, so that a worker of another release can run it. Afterwards the job becomes dead. By
-        default, a queue has no such grace.
-        """
-        definition = self._declare_queue(
-            name, input, output, invalid_input_grace, partitions, strict_values, settings
-        )
-        return Queue(self._transport, definition)
-
-    @overload
-    def workflow(
-        self,
-        name: str,
-        *,
-        version: int | None = None,
-        input: type[Input] | None = None,
-        output: type[Output] | None = None,
-        invalid_input_grace: Duration | None = None,
-        partitions: int = 1,
-        strict_values: bool = False,
-        **settings: Unpack[Settings],
-    ) -> Queue[Input, Output]: ...
-    @overload
-    def workflow(
-        self,
-        name: str,
-        *,
-        version: int | None = None,
-        input: TypeForm[Input] = ...,
-        output: TypeForm[Output] = ...,
-        invalid_input_grace: Duration | None = None,
-        partitions: int = 1,
-        strict_values: bool = False,
-        **settings: Unpack[Settings],
-    ) -> Queue[Input, Output]: ...
-    def workflow(
-        self,
-        name: str,
-        *,
-        version: int | None = None,
-        input: Any = None,
-        output: Any = None,
-        invalid_input_grace: Duration | None = None,
-        partitions: int = 1,
-        strict_values: bool = False,
-        **settings: Unpack[Settings],
-    ) -> Queue[Any, Any]:
-        """Declares a workflow, which is a queue whose jobs consist of steps.
+        `workflow` is another name for this method. The queue is created on first use, with one
+        partition unless you give `partitions`. By default, a new queue has a history, keeps results
+        for an hour, and has an hour of timeout, which each stored step restarts. An id lasts until
+        its job has finished.
 
         A step that fails is retried before the handler sees anything. Its final failure is raised
-        as a `StepError`, and is stored if the handler goes on. An id lasts until its job has
-        finished. By default, a workflow has a history, `reset_omitted`, an hour of grace for
-        invalid input, and an hour of timeout, which each stored step restarts.
+        as a `StepError`, and is stored if the handler goes on.
 
         `version` counts from 1. Raise it whenever a release adds, removes, renames or reorders
         steps or waits, and keep the old path for jobs with a lower `job.version`. A worker receives
         no job in which a higher version has done anything new.
+
+        A value that would arrive changed causes a warning, or is refused with `strict_values`.
+
+        For `invalid_input_grace` after a job was due, a worker releases it if its input does not
+        fit, so that a worker of another release can run it. Afterwards the job becomes dead. The
+        default is an hour.
         """
-        queue: Queue[Any, Any] = self.queue(
-            name,
-            input=input,
-            output=output,
-            invalid_input_grace=invalid_input_grace,
-            partitions=partitions,
-            strict_values=strict_values,
-            **as_workflow(settings),
+        definition = self._declare_queue(
+            name, version, input, output, invalid_input_grace, partitions, strict_values, settings
         )
-        queue._definition.version = checked_version(version)
-        return queue
+        return Queue(self._transport, definition)
+
+    workflow = queue
 
     @overload
     def event(
@@ -198,7 +151,7 @@ class Client(_BaseClient):
         name: str,
         *,
         input: type[Input] | None = None,
-        partitions: int = 1,
+        partitions: int | None = None,
         strict_values: bool = False,
     ) -> Event[Input]: ...
     @overload
@@ -207,11 +160,16 @@ class Client(_BaseClient):
         name: str,
         *,
         input: TypeForm[Input] = ...,
-        partitions: int = 1,
+        partitions: int | None = None,
         strict_values: bool = False,
     ) -> Event[Input]: ...
     def event(
-        self, name: str, *, input: Any = None, partitions: int = 1, strict_values: bool = False
+        self,
+        name: str,
+        *,
+        input: Any = None,
+        partitions: int | None = None,
+        strict_values: bool = False,
     ) -> Event[Any]:
         """Declares an event. Each of its subscriptions gets a job with data of type `input`."""
         definition = self._declare_event(name, input, partitions, strict_values)
@@ -302,10 +260,11 @@ class AsyncClient(_BaseClient):
         self,
         name: str,
         *,
+        version: int | None = 1,
         input: type[Input] | None = None,
         output: type[Output] | None = None,
         invalid_input_grace: Duration | None = None,
-        partitions: int = 1,
+        partitions: int | None = None,
         strict_values: bool = False,
         **settings: Unpack[Settings],
     ) -> AsyncQueue[Input, Output]: ...
@@ -314,10 +273,11 @@ class AsyncClient(_BaseClient):
         self,
         name: str,
         *,
+        version: int | None = 1,
         input: TypeForm[Input] = ...,
         output: TypeForm[Output] = ...,
         invalid_input_grace: Duration | None = None,
-        partitions: int = 1,
+        partitions: int | None = None,
         strict_values: bool = False,
         **settings: Unpack[Settings],
     ) -> AsyncQueue[Input, Output]: ...
@@ -325,69 +285,21 @@ class AsyncClient(_BaseClient):
         self,
         name: str,
         *,
+        version: int | None = 1,
         input: Any = None,
         output: Any = None,
         invalid_input_grace: Duration | None = None,
-        partitions: int = 1,
+        partitions: int | None = None,
         strict_values: bool = False,
         **settings: Unpack[Settings],
     ) -> AsyncQueue[Any, Any]:
         """See `Client.queue`."""
         definition = self._declare_queue(
-            name, input, output, invalid_input_grace, partitions, strict_values, settings
+            name, version, input, output, invalid_input_grace, partitions, strict_values, settings
         )
         return AsyncQueue(self._transport, definition)
 
-    @overload
-    def workflow(
-        self,
-        name: str,
-        *,
-        version: int | None = None,
-        input: type[Input] | None = None,
-        output: type[Output] | None = None,
-        invalid_input_grace: Duration | None = None,
-        partitions: int = 1,
-        strict_values: bool = False,
-        **settings: Unpack[Settings],
-    ) -> AsyncQueue[Input, Output]: ...
-    @overload
-    def workflow(
-        self,
-        name: str,
-        *,
-        version: int | None = None,
-        input: TypeForm[Input] = ...,
-        output: TypeForm[Output] = ...,
-        invalid_input_grace: Duration | None = None,
-        partitions: int = 1,
-        strict_values: bool = False,
-        **settings: Unpack[Settings],
-    ) -> AsyncQueue[Input, Output]: ...
-    def workflow(
-        self,
-        name: str,
-        *,
-        version: int | None = None,
-        input: Any = None,
-        output: Any = None,
-        invalid_input_grace: Duration | None = None,
-        partitions: int = 1,
-        strict_values: bool = False,
-        **settings: Unpack[Settings],
-    ) -> AsyncQueue[Any, Any]:
-        """See `Client.workflow`."""
-        queue: AsyncQueue[Any, Any] = self.queue(
-            name,
-            input=input,
-            output=output,
-            invalid_input_grace=invalid_input_grace,
-            partitions=partitions,
-            strict_values=strict_values,
-            **as_workflow(settings),
-        )
-        queue._definition.version = checked_version(version)
-        return queue
+    workflow = queue
 
     @overload
     def event(
@@ -395,7 +307,7 @@ class AsyncClient(_BaseClient):
         name: str,
         *,
         input: type[Input] | None = None,
-        partitions: int = 1,
+        partitions: int | None = None,
         strict_values: bool = False,
     ) -> AsyncEvent[Input]: ...
     @overload
@@ -404,11 +316,16 @@ class AsyncClient(_BaseClient):
         name: str,
         *,
         input: TypeForm[Input] = ...,
-        partitions: int = 1,
+        partitions: int | None = None,
         strict_values: bool = False,
     ) -> AsyncEvent[Input]: ...
     def event(
-        self, name: str, *, input: Any = None, partitions: int = 1, strict_values: bool = False
+        self,
+        name: str,
+        *,
+        input: Any = None,
+        partitions: int | None = None,
+        strict_values: bool = False,
     ) -> AsyncEvent[Any]:
         """See `Client.event`."""
         definition = self._declare_event(name, input, partitions, strict_values)

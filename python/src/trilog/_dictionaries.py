@@ -114,12 +114,10 @@ class SettingsDict(TypedDict):
     keep_results_seconds: float
     #: Whether jobs can store steps, wait, send messages, and be parents or children.
     steps: bool
-    #: Whether the group is a workflow. That implies `steps`.
+    #: Whether a failed step is retried before the handler sees its error.
     workflow: bool
     #: The topic that gets a message for each job that ends, if any.
     outcomes: str | None
-    #: Whether a first attempt may start before its delivery is stored. HTTP workers always wait.
-    early_delivery: bool
     #: The fairness and the limits for each key, if any.
     per_key: PerKeyDict | None
     #: Makes only the last job of a burst with one key run, if set. The group is ordered meanwhile.
@@ -145,6 +143,17 @@ class WorkerDict(TypedDict):
     last_heard_seconds: float
 
 
+class OverrideDict(TypedDict):
+    """A setting that an operator has changed, so that it differs from the program's declaration."""
+
+    #: The name of the setting.
+    setting: str
+    #: Its current value, as text.
+    value: str
+    #: The value that the declaration gives it, as text.
+    declared: str
+
+
 class QueueDict(TypedDict):
     """The dictionary that `describe` returns.
 
@@ -161,6 +170,8 @@ class QueueDict(TypedDict):
     counts: CountsDict
     #: The settings.
     settings: SettingsDict
+    #: The settings that an operator has overridden.
+    overrides: list[OverrideDict]
     #: The connected workers.
     workers: list[WorkerDict]
 
@@ -181,7 +192,7 @@ class FailedAttemptDict(TypedDict):
 
 
 class ObstacleDict(TypedDict):
-    """Why the workers of a workflow cannot continue a job."""
+    """Why the workers cannot continue a job."""
 
     #: A held job does not match its handler, and loses no attempts. A stopped one has lost an
     #: attempt for that. A postponed one waits for a worker with a higher version, or for the job
@@ -233,7 +244,7 @@ class JobDict(TypedDict):
     progress: Any
     #: The first failed attempt and the last nine, oldest first.
     errors: list[FailedAttemptDict]
-    #: It is present if the workers of a workflow cannot continue the job.
+    #: It is present if the workers cannot continue the job.
     obstacle: NotRequired[ObstacleDict]
 
 
@@ -266,7 +277,7 @@ class TimelineChildDict(TypedDict):
 
 
 class StepFailureDict(TypedDict):
-    """The stored failure of a workflow's step."""
+    """The stored failure of a step."""
 
     #: The name of the error's class. At most 128 characters are stored.
     name: str

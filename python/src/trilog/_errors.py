@@ -45,7 +45,7 @@ class PermanentError(Exception):
 
 
 class StepError(PermanentError):
-    """A step of a workflow has raised a `PermanentError`, or has used up its retries.
+    """A step has raised a `PermanentError`, or has used up its retries.
 
     It has the name and the message of the original, but not its class or its other attributes, so
     that it is equal in every run. If the handler does not catch it, the job is dead.

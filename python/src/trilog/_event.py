@@ -9,7 +9,7 @@ from ._async_transport import AsyncTransport
 from ._deadline import within
 from ._definition import Definition, require_no_queue, topics_of_group
 from ._errors import TrilogError, invalid, sentence_of
-from ._options import AddOptions, Duration, Fields, Settings, fields_of, message_of
+from ._options import AddOptions, Duration, Fields, Settings, message_of, settings_fields
 from ._queue import (
     BULK_TIMEOUT,
     AsyncManagedQueue,
@@ -24,7 +24,6 @@ from ._requests import Operation, Request, addition, change
 from ._sentences import sentence
 from ._terms import in_queue_terms
 from ._transport import Transport
-from ._workflow import as_workflow, checked_version, require_no_version
 
 #: Where a new subscription begins to read its event's topic.
 Start = Literal["latest", "earliest"]
@@ -114,6 +113,10 @@ class EventDefinition(Definition):
     def label(self) -> str:
         return f"event {self.name}"
 
+    @property
+    def owns_topic(self) -> bool:
+        return False
+
     def in_own_terms(self, message: str, verb: str = "use") -> str:
         return in_queue_terms("event", self.name, message, verb)
 
@@ -142,9 +145,8 @@ class BaseEvent(Generic[Input]):
         return f"<{type(self).__name__} {self.name}>"
 
     def _define(
-        self, name: str, output: Any, options: SubscriptionOptions, version: int | None = None
+        self, name: str, version: int | None, output: Any, options: SubscriptionOptions
     ) -> Definition:
-        require_no_version(options)
         _require_name("subscription", name)
         if "." in name:
             reason = (
@@ -158,10 +160,10 @@ class BaseEvent(Generic[Input]):
         grace: Any = settings.pop("invalid_input_grace", None)
         if start not in ("latest", "earliest"):
             raise invalid("use option start", 'it is neither "latest" nor "earliest"')
-        fields = fields_of(settings, Settings)
+        fields = settings_fields(settings)
         own = Definition(event.connection, group, event.input, output, event.partitions, fields)
-        own.event, own.start, own.version = self.name, start, checked_version(version)
-        own.set_grace(grace)
+        own.event, own.start = self.name, start
+        own.set_own_options(version, grace)
         own.client_middleware, own.strict_values = event.client_middleware, event.strict_values
         own.events, own.queue_names = event.events, event.queue_names
         return own
@@ -315,52 +317,37 @@ class Event(BaseEvent[Input]):
         self,
         name: str,
         *,
+        version: int | None = 1,
         output: type[Output] | None = None,
         **options: Unpack[SubscriptionOptions],
     ) -> Subscription[Input, Output]: ...
     @overload
     def subscription(
-        self, name: str, *, output: TypeForm[Output] = ..., **options: Unpack[SubscriptionOptions]
-    ) -> Subscription[Input, Output]: ...
-    def subscription(
-        self, name: str, *, output: Any = None, **options: Unpack[SubscriptionOptions]
-    ) -> Subscription[Input, Any]:
-        """Declares a subscription, which is the work group `EVENT.NAME`. Its name has no dot.
-
-        It is created by `create`, by this client's next `publish`, or by its first worker.
-        """
-        definition = self._define(name, output, options)
-        return self._declare(Subscription(self._transport, definition, self._definition))
-
-    @overload
-    def workflow(
         self,
         name: str,
         *,
-        version: int | None = None,
-        output: type[Output] | None = None,
-        **options: Unpack[SubscriptionOptions],
-    ) -> Subscription[Input, Output]: ...
-    @overload
-    def workflow(
-        self,
-        name: str,
-        *,
-        version: int | None = None,
+        version: int | None = 1,
         output: TypeForm[Output] = ...,
         **options: Unpack[SubscriptionOptions],
     ) -> Subscription[Input, Output]: ...
-    def workflow(
+    def subscription(
         self,
         name: str,
         *,
-        version: int | None = None,
+        version: int | None = 1,
         output: Any = None,
         **options: Unpack[SubscriptionOptions],
     ) -> Subscription[Input, Any]:
-        """Declares a subscription like `Client.workflow`, except that it holds no ids."""
-        definition = self._define(name, output, as_workflow(options), version)
+        """Declares a subscription, which is the work group `EVENT.NAME`. Its name has no dot.
+
+        It is created by `create`, by this client's next `publish`, or by its first worker. Its
+        options and defaults are those of `Client.queue`. `workflow` is another name for this
+        method.
+        """
+        definition = self._define(name, version, output, options)
         return self._declare(Subscription(self._transport, definition, self._definition))
+
+    workflow = subscription
 
     def create(self) -> None:
         """Creates the topic and the subscriptions that this client has declared, if missing.
@@ -391,49 +378,32 @@ class AsyncEvent(BaseEvent[Input]):
         self,
         name: str,
         *,
+        version: int | None = 1,
         output: type[Output] | None = None,
         **options: Unpack[SubscriptionOptions],
     ) -> AsyncSubscription[Input, Output]: ...
     @overload
     def subscription(
-        self, name: str, *, output: TypeForm[Output] = ..., **options: Unpack[SubscriptionOptions]
-    ) -> AsyncSubscription[Input, Output]: ...
-    def subscription(
-        self, name: str, *, output: Any = None, **options: Unpack[SubscriptionOptions]
-    ) -> AsyncSubscription[Input, Any]:
-        """See `Event.subscription`."""
-        definition = self._define(name, output, options)
-        return self._declare(AsyncSubscription(self._transport, definition, self._definition))
-
-    @overload
-    def workflow(
         self,
         name: str,
         *,
-        version: int | None = None,
-        output: type[Output] | None = None,
-        **options: Unpack[SubscriptionOptions],
-    ) -> AsyncSubscription[Input, Output]: ...
-    @overload
-    def workflow(
-        self,
-        name: str,
-        *,
-        version: int | None = None,
+        version: int | None = 1,
         output: TypeForm[Output] = ...,
         **options: Unpack[SubscriptionOptions],
     ) -> AsyncSubscription[Input, Output]: ...
-    def workflow(
+    def subscription(
         self,
         name: str,
         *,
-        version: int | None = None,
+        version: int | None = 1,
         output: Any = None,
         **options: Unpack[SubscriptionOptions],
     ) -> AsyncSubscription[Input, Any]:
-        """See `Event.workflow`."""
-        definition = self._define(name, output, as_workflow(options), version)
+        """See `Event.subscription`."""
+        definition = self._define(name, version, output, options)
         return self._declare(AsyncSubscription(self._transport, definition, self._definition))
+
+    workflow = subscription
 
     async def create(self) -> None:
         """See `Event.create`."""

@@ -1,4 +1,4 @@
-"""Decides when a job with a version is held, because its handler does not match its record."""
+"""Decides when a job is held, because its handler does not match its record."""
 
 from collections.abc import Callable
 from typing import NamedTuple
@@ -39,23 +39,31 @@ class RecordMatch:
         self.restarts: int = versioned.get("restarts", 0)
         #: The kinds of the waits that earlier runs have left open, by their names.
         self.open_waits = {one["name"]: one["kind"] for one in versioned.get("open_waits", ())}
-        #: The kinds of the entries that a job with a version has neither called nor waived.
-        self.uncalled: dict[str, str] = {}
-        if self.version:
-            stored = filter(is_entry_of_handler, job["steps"])
-            self.uncalled = {one["name"]: one["kind"] for one in stored} | self.open_waits
+        #: The kinds of the required entries that the handler has neither called nor waived.
+        self.required = {
+            one["name"]: one["kind"] for one in job.get("steps", ()) if self._is_required(one)
+        } | self.open_waits
+        #: The same entries if the job has a version, because only then does its death need them.
+        self.uncalled = self.required if self.version else {}
         #: Why the run was ended when its handler went on without calling an entry.
         self.refusal: str | None = None
         #: Gives that verdict early, if the job's timeout strikes while a call is held back.
         self.on_timeout: Callable[[], object] = bool
         self.has_valid_input = False
 
+    def _is_required(self, entry: Fields) -> bool:
+        """A job of version 0 may have nested steps, which a replay never calls."""
+        has_value = entry["kind"] == "step" and not entry.get("error")
+        return is_entry_of_handler(entry) and (self.version > 0 or not has_value)
+
     def reason_of(self, name: str, kind: str) -> str:
+        if not self.version:
+            return _reason_without_version(name, kind)
         return (
             f"it began with version {self.version} and has stored "
             f"{'step' if kind == 'step' else 'wait'} {name!r}, which this handler has not called "
             "before doing something new. If a deployment has added, renamed or moved steps, raise "
-            "the workflow's version, and keep the old code for jobs whose job.version is "
+            "the queue's version, and keep the old code for jobs whose job.version is "
             f"{self.version}. Call job.waive({name!r}) only if that call was removed, because a "
             "renamed step would run again. If the handler is unchanged, it depends on something "
             "outside its steps, such as the time"
@@ -63,7 +71,7 @@ class RecordMatch:
 
     def hold_instead_of(self, route: str | None, fields: Fields, *, is_last: bool) -> Hold | None:
         """A death may send the job's clean-up, so it needs a match as much as a completion does."""
-        if not self.version or route in (None, "release"):
+        if route in (None, "release"):
             return None
         if self.refusal is not None:
             return Hold(self.refusal)
@@ -81,3 +89,22 @@ class RecordMatch:
             "that point, or cancel the job. The error is: "
             f"{error if isinstance(error, str) else error['message']}"
         )
+
+
+def _reason_without_version(name: str, kind: str) -> str:
+    if kind == "step":
+        return (
+            f"it may have compensated for the failure of step {name!r} in an earlier run, but "
+            "this handler continues without calling that step. Restore the call and the code "
+            "that catches its error, before any new step. The step's function may be empty. If "
+            "other jobs have stored different steps at that point, branch on "
+            f"job.waive({name!r}). If the handler is unchanged, it depends on something outside "
+            "its steps, such as the time"
+        )
+    return (
+        f"it began without a version and has reached wait {name!r}, which this handler has not "
+        "called before doing something new. An earlier run may have caught the failure of a step, "
+        "which was not stored, and compensated for it. Skip that step in such jobs: branch on "
+        "job.waive(NAME), which returns whether the job has stored the compensating step NAME. "
+        f"Call job.waive({name!r}) only if the wait was removed, or if the new step may safely run"
+    )

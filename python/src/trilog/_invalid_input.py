@@ -18,11 +18,12 @@ _MIN_DELAY = 1
 #: The delay grows with the job's age, so that an invalid job is delivered a few dozen times.
 _DELAY_SHARE = 0.05
 _WARNING_INTERVAL = 60
+_DEFAULT_GRACE = 3_600
 
 
 class InvalidInputGrace:
-    def __init__(self, grace: Duration = 0) -> None:
-        self._grace = seconds_of("invalid_input_grace", grace)
+    def __init__(self, grace: Duration | None = None) -> None:
+        self._grace = _DEFAULT_GRACE if grace is None else seconds_of("invalid_input_grace", grace)
         self._warned_at = -math.inf
 
     def error_for(self, job: Fields, refusal: str) -> Release | PermanentError:

@@ -2,19 +2,18 @@
 
 import asyncio
 import contextlib
+import functools
 import inspect
 import math
-import subprocess
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from datetime import datetime
 from typing import Any, Generic, NoReturn, TypeForm, TypeVar, Unpack, overload
 
-from . import _clock, _timers
 from ._async_transport import AsyncTransport
 from ._attempt import Attempt
 from ._attempt_log import text_of
-from ._errors import TrilogError, invalid
+from ._errors import invalid
 from ._json import as_json, time_of
 from ._options import Duration, Fields, SendOptions
 from ._records import (
@@ -36,12 +35,13 @@ from ._steps.messages import SENT_HEADER
 from ._steps.names import Ended
 from ._steps.step_timeout import run_within
 from ._steps.steps import Steps
-from ._steps.task_order import TaskOrder
+from ._steps.task_order import TaskOrder, has_ready_work
 from ._steps.thread_order import ThreadOrder
 from ._steps.unawaited_calls import UnawaitedCalls
 from ._steps.wait_calls import RESTART, WaitCalls
+from ._stop_failures import await_signals, await_signals_async
 from ._transport import Transport
-from ._verdicts import SIGNAL_SECONDS, is_final_failure
+from ._verdicts import is_final_failure
 
 Typed = TypeVar("Typed")
 
@@ -64,10 +64,9 @@ class BaseJob(Generic[Input]):
 
     def __init__(self, attempt: Attempt, data: Input) -> None:
         self._attempt = attempt
-        self._lazy_steps = LazySteps(attempt, data) if "steps" in attempt.job else None
-        self._missing_steps: TrilogError | None = None
+        self._lazy_steps = LazySteps(attempt, data)
         #: The input, converted to the queue's `input` type.
-        self.data: Input = data if self._lazy_steps is None else self._lazy_steps.stable_input()
+        self.data: Input = self._lazy_steps.data
         #: The address, `topic/partition/offset`, which names the job in commands and in the API.
         self.address: str = attempt.job["address"]
         #: The id with which the job was added, or None.
@@ -94,7 +93,7 @@ class BaseJob(Generic[Input]):
 
     @property
     def version(self) -> int:
-        """The version of the workflow with which the job began or last restarted.
+        """The version of the code with which the job began or last restarted.
 
         It is 0 if the job began without one. A handler keeps the old path for earlier versions.
         """
@@ -125,6 +124,7 @@ class BaseJob(Generic[Input]):
     @property
     def aborted(self) -> threading.Event:
         """Is set if the job times out, is cancelled or loses its lease, or the worker stops."""
+        self._attempt.has_told_handler = True
         return self._attempt.aborted
 
     def is_final_failure(self, error: BaseException) -> bool:
@@ -156,7 +156,7 @@ class BaseJob(Generic[Input]):
     def waive(self, name: str) -> bool:
         """Lets the job go on without calling a stored step or wait, and returns whether it has one.
 
-        If the handler calls it after all, it is replayed. It needs a workflow with a `version`.
+        If the handler calls it after all, it is replayed.
         """
         return self._steps.waive(name)
 
@@ -171,11 +171,12 @@ class BaseJob(Generic[Input]):
 
     @property
     def _steps(self) -> Steps:
-        if self._lazy_steps is None:
-            advice = "Declare it with client.workflow, or pass steps=True"
-            reason = f"{self._attempt.queue.label} does not have steps. {advice}"
-            self._missing_steps = invalid("use steps, waits or messages", reason)
-            raise self._missing_steps
+        if "steps" not in self._attempt.job:
+            # A step would have its effect, and could not be stored.
+            reason = "its group has been created again without steps. Restart the worker"
+            error = invalid(f"use the steps of {self._attempt.queue.label}", reason)
+            self._attempt.end("retry", {"error": str(error)}, error)
+            raise error
         return self._lazy_steps.get()
 
     @property
@@ -188,23 +189,24 @@ class BaseJob(Generic[Input]):
         with self._steps.retrying_errors():
             return waits.outcomes_of(wait, answer)
 
-    def _unless_steps_were_missing(self, result: T) -> T:
-        """A mistake of usage fails the attempt, even if the handler has caught its error."""
-        if self._missing_steps is not None:
-            raise self._missing_steps
-        return result
-
 
 class Job(BaseJob[Input]):
-    """The job of a blocking handler. Steps and waits need a workflow, or `steps=True`."""
+    """The job of a blocking handler."""
 
     def __init__(self, transport: Transport, attempt: Attempt, data: Input) -> None:
         super().__init__(attempt, data)
         self._run = transport.run
-        if (lazy := self._lazy_steps) is not None:
-            self._order = ThreadOrder(lazy.next_position, lazy.warn_about_slow_step)
-            if lazy.created is not None:
-                lazy.created.uncalled.on_called = self._order.wake
+        self._handler_thread = threading.get_ident()
+        if (steps := self._lazy_steps.created) is not None:
+            steps.uncalled.on_called = self._order.wake
+
+    @functools.cached_property
+    def _order(self) -> ThreadOrder:
+        lazy = self._lazy_steps
+        new = ThreadOrder(self._handler_thread, lazy.next_position, lazy.warn_about_slow_step)
+        # Two threads may make their first calls together.
+        order: ThreadOrder = vars(self).setdefault("_order", new)
+        return order
 
     @overload
     def step(
@@ -240,8 +242,8 @@ class Job(BaseJob[Input]):
         The value has passed through JSON on the first run too. `output` converts it to a type.
         A value that does not have that type is not stored, and fails the step.
 
-        In a workflow, a step that fails raises `Suspended` and is retried. After the workflow's
-        retries or its own fewer `retries`, or after a `PermanentError`, it raises `StepError`.
+        A step that fails raises `Suspended` and is retried. After the queue's retries or its own
+        fewer `retries`, or after a `PermanentError`, it raises `StepError`.
 
         The value has up to 4 MiB as JSON, and those of all steps 64 MiB. Only `AsyncJob.step`
         takes a `timeout`.
@@ -262,7 +264,7 @@ class Job(BaseJob[Input]):
             if self._attempt.match.uncalled:
                 self._await_stored_calls()
             with self._order.running() as begin_write:
-                self._store_version()
+                self._write_first()
                 value = self._run_step(name, run, output, begin_write)
         return self._steps.converted(name, value, output)
 
@@ -285,21 +287,21 @@ class Job(BaseJob[Input]):
             with self._order.running() as begin_write, workflow.catching(name, retries) as begin:
                 if steps.has_failures:
                     self._order.write(lambda: self._run(steps.store_failures()))
-                self._store_version()
+                self._write_first()
                 begin()
                 try:
                     return self._run_step(name, run, output, begin_write)
-                except subprocess.CalledProcessError:
-                    _clock.sleep(SIGNAL_SECONDS)
+                except Exception as error:
+                    await_signals(self._attempt, error)
                     raise
             with self._order.idle(
                 patience, for_wait=True, is_behind=lambda: workflow.is_behind(name)
             ):
                 self._run(steps.after_failure(name))
 
-    def _store_version(self) -> None:
-        if not self._steps.version.is_stored:
-            self._order.write(lambda: self._run(self._steps.store_version()))
+    def _write_first(self) -> None:
+        if self._steps.needs_first_write:
+            self._order.write(lambda: self._run(self._steps.write_first()))
 
     def _await_stored_calls(self) -> None:
         """Returns once the handler has called the stored entries that its job requires."""
@@ -326,8 +328,8 @@ class Job(BaseJob[Input]):
         `messages` are sent exactly once, if this value is stored. Of concurrent saves, the one that
         was called last counts.
 
-        A job with a version may use cursors only inside a step. There, a save raises `Suspended`
-        once the worker is stopping or the job is being cancelled.
+        A handler may use cursors only inside a step. A save raises `Suspended` once the worker is
+        stopping or the job is being cancelled.
         """
         with self._steps.retrying_errors():
             messages = list(messages)
@@ -381,12 +383,10 @@ class Job(BaseJob[Input]):
         """Creates up to 1,000 jobs exactly once, and waits until all of them have ended.
 
         Those that have not ended after `timeout` are cancelled. With `repairable`, a dead child has
-        not ended, so that retrying it continues this job. In a workflow, that holds by default,
-        unless the child has raised a `PermanentError` or an exception that its queue's `retry_for`
-        excludes.
+        not ended, so that retrying it continues this job. That holds by default, unless the child
+        has raised a `PermanentError` or an exception that its queue's `retry_for` excludes.
         """
-        is_workflow = self._attempt.queue.is_workflow
-        wait = waits.children(name, children, timeout, repairable, is_workflow=is_workflow)
+        wait = waits.children(name, children, timeout, repairable)
         return self._outcomes_of(wait, self._wait(wait))
 
     def restart(self, state: Input) -> NoReturn:
@@ -395,7 +395,6 @@ class Job(BaseJob[Input]):
         Like a wait, it raises `Suspended`, and it sends the messages of this run. The state is
         checked as an input, and has up to 256 KiB. The job keeps its id, key, parent, signals and
         messages for its end, takes the version of its next worker, and gets new idempotency keys.
-        It needs a workflow with a `version`.
         """
         self._send_when_idle(RESTART, self._waits.restart(self._waits.claim_restart(state)))
         raise AssertionError("a restart has returned")
@@ -424,10 +423,8 @@ class Job(BaseJob[Input]):
     def _call(self, handler: Callable[[Any], Any]) -> Any:
         """Runs the handler, and ends once it has nothing left to start."""
         lazy = self._lazy_steps
-        if lazy is None:
-            return self._unless_steps_were_missing(handler(self))
-        if lazy.new_defaults is not None:
-            self._run(lazy.get().store_defaults(lazy.new_defaults))
+        if lazy.stores_defaults_first:
+            self._run(lazy.get().store_defaults())
         result, error = None, None
         try:
             with lazy.scopes.in_handler():
@@ -466,10 +463,14 @@ class AsyncJob(BaseJob[Input]):
         super().__init__(attempt, data)
         self._run = transport.run
         self._unawaited = UnawaitedCalls(attempt)
-        if (lazy := self._lazy_steps) is not None:
-            self._order = TaskOrder(lazy.next_position, lazy.warn_about_slow_step)
-            if lazy.created is not None:
-                lazy.created.uncalled.on_called = self._order.wake
+        self._handler_task = asyncio.current_task()
+        if (steps := self._lazy_steps.created) is not None:
+            steps.uncalled.on_called = self._order.wake
+
+    @functools.cached_property
+    def _order(self) -> TaskOrder:
+        lazy = self._lazy_steps
+        return TaskOrder(self._handler_task, lazy.next_position, lazy.warn_about_slow_step)
 
     @overload
     async def step(
@@ -520,11 +521,11 @@ class AsyncJob(BaseJob[Input]):
     ) -> Any:
         """See `Job.step`. `run` may be `async`.
 
-        If a workflow cancels a step, as `asyncio.timeout` does, and goes on to another call, the
+        If a handler cancels a step, as `asyncio.timeout` does, and goes on to another call, the
         step does not run again. It raises `TimeoutError` in later runs, and may have succeeded.
 
-        In a workflow, `timeout` fails one try with a `TimeoutError`, and cancels the task in which
-        `run` then runs. A late value and its messages are discarded, but a late effect is possible.
+        `timeout` fails one try with a `TimeoutError`, and cancels the task in which `run` then
+        runs. A late value and its messages are discarded, but a late effect is possible.
         """
         seconds = self._steps.timeout_of(name, timeout)
         if ended := self._steps.claim_step(name, run, retries):
@@ -536,7 +537,7 @@ class AsyncJob(BaseJob[Input]):
             if self._attempt.match.uncalled:
                 await self._await_stored_calls()
             async with self._accepting_cancellation(), self._order.running():
-                await self._store_version()
+                await self._write_first()
                 value = await self._run_step(name, run, output)
         return self._steps.converted(name, value, output)
 
@@ -566,21 +567,21 @@ class AsyncJob(BaseJob[Input]):
                 with workflow.catching(name, retries) as begin:
                     if steps.has_failures:
                         await self._order.write(lambda: self._run(steps.store_failures()))
-                    await self._store_version()
+                    await self._write_first()
                     begin()
                     try:
                         return await self._run_step(name, run, output, timeout)
-                    except subprocess.CalledProcessError:
-                        await _timers.sleep(SIGNAL_SECONDS)
+                    except Exception as error:
+                        await await_signals_async(self._attempt, error)
                         raise
             if workflow.failed.must_defer:
                 await self._order.write(lambda: self._run(steps.defer_failures()))
             async with self._order.idle(for_wait=True, is_behind=lambda: workflow.is_behind(name)):
                 await self._run(steps.after_failure(name))
 
-    async def _store_version(self) -> None:
-        if not self._steps.version.is_stored:
-            await self._order.write(lambda: self._run(self._steps.store_version()))
+    async def _write_first(self) -> None:
+        if self._steps.needs_first_write:
+            await self._order.write(lambda: self._run(self._steps.write_first()))
 
     async def _await_stored_calls(self) -> None:
         """See `Job._await_stored_calls`."""
@@ -646,8 +647,7 @@ class AsyncJob(BaseJob[Input]):
         repairable: bool | None = None,
     ) -> list[ChildOutcome[T]]:
         """See `Job.children`."""
-        is_workflow = self._attempt.queue.is_workflow
-        wait = waits.children(name, children, timeout, repairable, is_workflow=is_workflow)
+        wait = waits.children(name, children, timeout, repairable)
         return self._outcomes_of(wait, await self._wait(wait))
 
     async def restart(self, state: Input) -> NoReturn:
@@ -690,7 +690,7 @@ class AsyncJob(BaseJob[Input]):
         try:
             await self._await_earlier_calls(name, ended)
             # A task that is cancelled before it has begun would never call its stored step.
-            has_uncalled = bool(self._attempt.match.uncalled)
+            has_uncalled = self._steps.uncalled.has_required()
             await self._order.turn(ended.position, after_new_tasks=has_uncalled)
         except asyncio.CancelledError:
             self._steps.names.release(name)
@@ -712,19 +712,16 @@ class AsyncJob(BaseJob[Input]):
     async def _call(self, handler: Callable[[Any], Any]) -> Any:
         """See `Job._call`."""
         lazy = self._lazy_steps
-        if lazy is None:
-            returned = await handler(self)
-            self._unawaited.warn()
-            return self._unless_steps_were_missing(returned)
-        if lazy.new_defaults is not None:
-            await self._run(lazy.get().store_defaults(lazy.new_defaults))
+        if lazy.stores_defaults_first:
+            await self._run(lazy.get().store_defaults())
         result, error = None, None
         try:
             with lazy.scopes.in_handler():
                 result = await handler(self)
             lazy.note_return()
             # A task that the handler has just created may not have called its step yet.
-            await asyncio.sleep(0)
+            if self._attempt.end_reason is None and has_ready_work(asyncio.get_running_loop()):
+                await asyncio.sleep(0)
             self._unawaited.warn()
             if lazy.end_if_unused():
                 return result

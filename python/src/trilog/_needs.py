@@ -14,22 +14,21 @@ def worker_needs(queue: Definition) -> str:
     settings = queue.settings
     named = (settings.get("dead_letters"), settings.get("outcomes"))
     outputs: dict[str, list[str]] = {topic: [] for topic in named if topic}
-    history = settings.get("history", {} if queue.is_workflow else None)
-    if history is not None:
+    if (history := queue.history) is not None:
         topic = history.get("topic", f"{queue.name}.history")
         topics = (topic, history.get("log_topic", f"{topic}.logs"))
         outputs |= {one: _retention_flags(history) for one in topics if one}
-    partitions = [f"--partitions {queue.partitions}"] if queue.partitions > 1 else []
+    partitions = [f"--partitions {queue.partitions}"] if (queue.partitions or 1) > 1 else []
     created = {queue.topic: ["--until-done", *partitions], **outputs}
     commands = [
         *(_creation(one, flags) for one, flags in created.items()),
         f"trilog grant USER consume {argument_word(queue.topic)}",
         *(f"trilog grant USER produce {argument_word(one)}" for one in outputs),
     ]
-    more = f". Messages and children need more (see {_STEP_PERMISSIONS_PAGE})"
     return (
         "An administrator provides all that this worker needs with these commands, some of which "
-        f"may have been run already: `{'; '.join(commands)}`{more if settings.get('steps') else ''}"
+        f"may have been run already: `{'; '.join(commands)}`. Messages and children need more "
+        f"(see {_STEP_PERMISSIONS_PAGE})"
     )
 
 

@@ -57,8 +57,9 @@ class History:
     topic: str | None = None
     #: The topic of log lines. True stands for `topic` and `.logs`, and False stores no lines.
     log_topic: str | bool = True
-    #: Whether the inputs of jobs are kept.
-    inputs: bool = True
+    #: Whether the inputs of jobs are kept. By default a new history keeps them, and an existing one
+    #: keeps its setting.
+    inputs: bool | None = None
     #: The retention of each topic. A new one defaults to 7 days and 1 GiB, and others keep theirs.
     keep: Duration | None = None
     #: The retention of each topic by size.
@@ -66,7 +67,11 @@ class History:
 
 
 class Settings(TypedDict, total=False):
-    """The settings of a queue. By default, one that is not named keeps its value."""
+    """The settings of a queue.
+
+    A starting worker applies only those that differ from the last declaration. An operator's change
+    therefore lasts until the code changes that setting.
+    """
 
     #: The number of times that a failed job is retried. The default is 12.
     retries: int
@@ -76,11 +81,12 @@ class Settings(TypedDict, total=False):
     #: The maximum delay between retries. The default is 10 minutes. Setting only a longer `backoff`
     #: raises it to match.
     longest_backoff: Duration
-    #: The time after which a running attempt fails. With 0, the default, there is no limit.
+    #: The time after which a running attempt fails, or 0 for no limit. A new queue has 1 hour.
     timeout: Duration
     #: How long a worker keeps its jobs without contacting the cluster. The default is 30 seconds.
     lease: Duration
-    #: How long the results of jobs are stored. The default is 1 hour, and 0 stores none.
+    #: How long the results of jobs are stored. The default is 1 hour. With 0, no values are
+    #: stored, and a new queue has no history unless you ask for one.
     keep_results: Duration
     #: The topic that receives copies of dead jobs, or None for no such topic.
     dead_letters: str | None
@@ -92,21 +98,22 @@ class Settings(TypedDict, total=False):
     concurrency: int | None
     #: Whether jobs with the same key run one at a time, in order.
     ordered: bool
-    #: Whether jobs can store steps, wait, send messages, and be parents or children.
+    #: Every queue has steps, so True changes nothing and False is refused.
     steps: bool
-    #: Whether the queue is a workflow. `Client.workflow` sets it.
+    #: Every queue is a workflow, so True changes nothing and False is refused.
     workflow: bool
-    #: The topic that receives a message for each job that ends, or None. It needs `steps`.
+    #: The topic that receives a message for each job that ends, or None.
     outcomes: str | None
     #: Fairness and limits for each key, or None for neither.
     per_key: PerKey | None
     #: Runs only the last job of a burst with one key. None removes the setting.
     debounce: Debounce | None
-    #: Keeps finished jobs for searching. True uses the defaults, and False or None keeps no more.
+    #: Keeps finished jobs for searching. A new queue does so by default. False or None keeps
+    #: no more.
     history: History | bool | None
-    #: If True, omitted settings return to their defaults, so that a rollback of the program
-    #: restores its settings. A pause stays, and so do the settings that hold data: `steps`,
-    #: `workflow`, `history`, `outcomes`, `dead_letters`, `keep_results` and `keep_dead`.
+    #: By default, a setting that you remove from the declaration returns to its default, unless it
+    #: holds data: `history`, `outcomes`, `dead_letters`, `keep_results` and `keep_dead`. With
+    #: False, it keeps its value. In `configure`, True returns all settings to the declaration.
     reset_omitted: bool
 
 
@@ -143,8 +150,7 @@ class SendAtEndOptions(TypedDict, total=False):
 class AddOptions(SendOptions, total=False):
     """The options of a job. A second job with the same `id` is not stored."""
 
-    #: How long the id is remembered after the job is due, or in a workflow after it has finished.
-    #: The default is one hour.
+    #: How long the id is remembered after the job has finished. The default is one hour.
     unique_for: Duration | None
 
 
@@ -195,9 +201,8 @@ def _history_fields(given: object) -> Fields | None:
     history = History() if given is True else given
     if not isinstance(history, History):
         raise invalid("use option history", "it is neither a bool nor a trilog.History(...)")
-    fields: Fields = {"inputs": history.inputs, "keep_bytes": history.keep_bytes}
-    if history.topic is not None:
-        fields["topic"] = history.topic
+    plain = {"inputs": history.inputs, "keep_bytes": history.keep_bytes, "topic": history.topic}
+    fields: Fields = {name: value for name, value in plain.items() if value is not None}
     if history.log_topic is not True:
         fields["log_topic"] = history.log_topic or None
     if history.keep is not None:
@@ -233,6 +238,14 @@ def fields_of(options: Mapping[str, Any], declaration: type) -> Fields:
         else:
             fields[name] = dict(value) if isinstance(value, Mapping) else value
     return fields
+
+
+def settings_fields(settings: Mapping[str, Any]) -> Fields:
+    for option in ("steps", "workflow"):
+        if settings.get(option) is False:
+            reason = "every queue and subscription has steps, so it cannot be False. Omit it"
+            raise invalid(f"use option {option}", reason)
+    return fields_of(settings, Settings)
 
 
 def require_key_not_none(conditions: Mapping[str, Any], action: str) -> None:

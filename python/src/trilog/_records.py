@@ -323,8 +323,7 @@ class Step:
         That is when the job is done, cancelled, expired or lost. A dead job keeps the message
         until it is removed. With `if_dead`, its death sends it, and it then cannot be retried.
 
-        A restart keeps these messages, which have at most 64 KiB together. They need a workflow
-        with a `version`.
+        A restart keeps these messages, which have at most 64 KiB together.
         """
         if self._send_at_end is None:
             raise self._other_process_error()

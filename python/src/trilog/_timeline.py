@@ -29,7 +29,7 @@ class TimelineChild:
 
 @dataclass(frozen=True)
 class StepFailure:
-    """The stored failure of a workflow's step."""
+    """The stored failure of a step."""
 
     #: The name of the error's class.
     name: str

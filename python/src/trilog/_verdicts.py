@@ -1,14 +1,12 @@
 """Decides what becomes of a job whose handler has raised an exception."""
 
-from collections.abc import Iterator
 from typing import Literal, NamedTuple
 
 from ._attempt import Attempt
+from ._causes import members_of
 from ._errors import PermanentError, Release, Retry, TrilogError
 from ._options import seconds_of
-
-#: A signal to all processes may end a handler's program this long before the worker stops.
-SIGNAL_SECONDS = 0.1
+from ._stop_failures import is_caused_by_stop
 
 Route = Literal["reject", "retry", "release"]
 _BY_SEVERITY: tuple[Route, ...] = ("release", "retry", "reject")
@@ -41,22 +39,6 @@ def is_final_failure(attempt: Attempt, error: BaseException) -> bool:
     return route == "reject" or (route == "retry" and attempt.is_last)
 
 
-def members_of(error: BaseException) -> Iterator[BaseException]:
-    if isinstance(error, BaseExceptionGroup):
-        for member in error.exceptions:
-            yield from members_of(member)
-    else:
-        yield error
-
-
-def chain_of(error: BaseException | None) -> list[BaseException]:
-    chain: dict[int, BaseException] = {}
-    while error is not None and id(error) not in chain:
-        chain[id(error)] = error
-        error = error.__cause__ or error.__context__
-    return list(chain.values())
-
-
 def _verdict_of_one(attempt: Attempt, error: BaseException) -> Verdict:
     if isinstance(error, PermanentError):
         return Verdict("reject", error)
@@ -66,8 +48,7 @@ def _verdict_of_one(attempt: Attempt, error: BaseException) -> Verdict:
         except TrilogError as invalid:
             return _verdict_of_one(attempt, invalid)
         return Verdict("retry" if isinstance(error, Retry) else "release", error, pause)
-    if attempt.reporter.is_stopping():
-        # The signal may also have ended a program, or the application may have closed a pool.
+    if is_caused_by_stop(attempt, error):
         return Verdict("release", error, 0)
     if rule := attempt.retry_rule_for(type(error)):
         return Verdict("retry", error, rule.backoff_seconds)

@@ -442,14 +442,22 @@ def test_safe_defaults_retry_the_database_errors_of_all_tasks(tasks, name, is_sa
     assert [len(run.errors) for run in runs] == expected
 
 
-def test_safe_defaults_yield_to_the_settings_of_a_queue(tasks, name):
-    for settings, timeout in (({}, 3_600), ({"timeout": 60}, 60)):
-        with backend_of(name, settings, safe_defaults=True):
+def test_a_backend_has_safe_defaults_unless_it_says_otherwise(tasks, name):
+    with backend_of(name):
+        run = run_job(task_queue(name), {"task": "shop.tasks.charge", "args": [True]})
+    assert len(run.errors) == 6
+
+
+def test_a_queue_of_tasks_keeps_its_declared_and_its_stored_timeout(tasks, client, name):
+    def timeout_after_setup(queue, settings):
+        with backend_of(queue, settings):
             call_command("trilog_setup", verbosity=0)
-            assert task_queue(name).describe()["settings"]["timeout_seconds"] == timeout
-            task_queue(name).configure(retries=1)
-            call_command("trilog_setup", verbosity=0, stderr=io.StringIO())
-            assert task_queue(name).describe()["settings"]["retries"] == 12
+            return task_queue(queue).describe()["settings"]["timeout_seconds"]
+
+    assert timeout_after_setup(name, {}) == 3_600
+    assert timeout_after_setup(name, {"timeout": 60}) == 60
+    client.queue(f"{name}-stored").configure(timeout=0)
+    assert timeout_after_setup(f"{name}-stored", {}) == 0
 
 
 def test_enqueue_logs_once_that_tasks_wait_in_the_outbox(tasks, name, caplog):
@@ -466,17 +474,11 @@ def test_enqueue_logs_once_that_tasks_wait_in_the_outbox(tasks, name, caplog):
     assert (record.levelname, "trilog_worker" in record.message) == ("ERROR", True)
 
 
-def test_a_step_inside_a_transaction_is_a_mistake_in_a_workflow(tasks, client, name, caplog):
-    def declared(queue):
-        queue.handler(transaction.atomic(lambda job: job.step("pay", lambda _: tasks.query(1))))
-        return queue
-
-    run = run_job(declared(client.workflow(name, retries=0)), None)
+def test_a_step_inside_a_transaction_is_a_mistake(tasks, client, name):
+    queue = client.queue(name, retries=0)
+    queue.handler(transaction.atomic(lambda job: job.step("pay", lambda _: tasks.query(1))))
+    run = run_job(queue, None)
     assert (run.steps, "inside a transaction" in str(run.errors[0])) == ({}, True)
-    caplog.clear()
-    queue = declared(client.queue(name, steps=True))
-    assert [run_job(queue, None).result for _ in range(2)] == [2, 2]
-    assert caplog.text.count("inside a transaction") == 1
 
 
 def test_a_transaction_may_be_inside_a_step_or_around_a_test(tasks, client, name):

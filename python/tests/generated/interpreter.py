@@ -14,7 +14,7 @@ import trilog
 
 TOPIC = "sent"
 _REQUEUES = {"retry": trilog.Retry, "release": trilog.Release}
-_PARTS = trilog.Client().queue("parts", steps=True)
+_PARTS = trilog.Client().queue("parts")
 
 
 class Injected(Exception):
@@ -155,10 +155,6 @@ class Interpreter:
 
     def _catch(self, error, body, round):
         """Raises an error again unless a step of `body` has declined."""
-        if not self._program["isWorkflow"]:
-            if isinstance(error, Injected | Rejected | trilog.Retry | trilog.Release):
-                raise error
-            return
         if re.fullmatch(r"in \S+( inner| book)?", str(error)):
             self.reactions.append("saw")
         if not isinstance(error, trilog.StepError) or error.message != "declined":
@@ -338,8 +334,7 @@ class Interpreter:
             self._running.discard(name)
             if part["ending"] == "declines":
                 self.declines[name] += 1
-                if self._program["isWorkflow"]:
-                    self.reach("stop", f"in {name}")
+                self.reach("stop", f"in {name}")
                 raise (trilog.PermanentError if part["isPermanent"] else ValueError)("declined")
             self._trouble_step(name, part.get("isDoomed"))
             value = await self._ended(name, [name, part["send"] is not None])

@@ -1,4 +1,7 @@
-"""Runs one job of a generated program on virtual time, with the library's own classes."""
+"""Runs one job of a generated program on virtual time, with the library's own classes.
+
+The job has version 0, whose rules also allow nested steps and cursors outside steps.
+"""
 
 import functools
 import logging
@@ -8,6 +11,7 @@ import zlib
 import trilog
 from trilog._attempt import Attempt
 from trilog._verdicts import verdict_of
+from trilog.testing._local_run import LocalReporter
 
 from .interpreter import Interpreter
 from .memory_record import MemoryRecord
@@ -17,9 +21,8 @@ from .virtual_threads import VirtualThreads
 _RETRIES = 2
 _MAX_DELIVERIES = 50
 _TIMEOUT_SECONDS = 3_600
-_QUEUE = trilog.Client().queue("q", steps=True)._definition
-_WORKFLOW = trilog.Client().workflow("q")._definition
-_QUEUE.work_path = _WORKFLOW.work_path = functools.cache(_QUEUE.work_path)
+_QUEUE = trilog.Client().queue("q")._definition
+_QUEUE.work_path = functools.cache(_QUEUE.work_path)
 _JOB = {"job": "q/0/0", "address": "q/0/0", "id": None, "key": None, "idempotency_key": "key"}
 _ENDED = trilog.TrilogError("fenced", "Cannot continue the job: its attempt has ended")
 
@@ -29,12 +32,11 @@ class _Attempt(Attempt):
         yield from ()
 
 
-class MemoryJob:
+class MemoryJob(LocalReporter):
     """`start` is the state in which another library has left the job, which is then suspended."""
 
     def __init__(self, program, interruption, start=None):
         self._form = VirtualThreads() if program["usesThreads"] else VirtualTasks()
-        self._queue = _WORKFLOW if program["isWorkflow"] else _QUEUE
         self.record = MemoryRecord(start or {})
         self.interpreter = Interpreter(program, interruption, self._form, self)
         self.interpreter.winners = start["winners"] if start else {}
@@ -73,15 +75,6 @@ class MemoryJob:
         if self._running is not None:
             self._running.abort("cancel", {}, trilog.TrilogError("fenced", "cancelled"), 0)
 
-    def is_stopping(self):
-        return False
-
-    def is_draining(self):
-        return False
-
-    def restart_timeout(self, attempt):
-        pass
-
     def report_line(self, address, line):
         self._lines.append(line.text)
 
@@ -103,6 +96,9 @@ class MemoryJob:
             self._ending = {"state": "running"}
             route, fields = await form.result_of(self._deliver())
             self._attempt += route == "retry"
+            if fields.get("mismatch"):
+                self._ending = {"state": "held", "error": fields["error"]}
+                return
             if fields.get("pause"):
                 self._delays.append(f"{route} {round(1000 * fields['pause'])}")
             if route == "cancel":
@@ -125,17 +121,18 @@ class MemoryJob:
             **_JOB,
             **numbers,
             "steps": self.record.delivered(),
-            "in_wait": self.record.is_in_wait(),
+            "in_wait": bool(self.record.open_waits()),
+            "versioned": {"version": 0, "open_waits": self.record.open_waits()},
         }
         if self.record.interrupted_after is not None:
             job["interrupted_after"] = self.record.interrupted_after
         attempt = self._running = _Attempt(
-            self, self._queue, job, {"retries": _RETRIES, "keeps_logs": True}
+            self, _QUEUE, job, {"retries": _RETRIES, "keeps_logs": True}
         )
         attempt.reported = self._form.future()
         task = self._form.spawn(lambda: self._handle(attempt), keeps_context=False)
         attempt.on_abort = task.cancel
-        if self._queue.is_workflow and self._form.can_cancel:
+        if self._form.can_cancel:
             self._form.spawn(lambda: self._time_out(attempt))
         return attempt.reported
 

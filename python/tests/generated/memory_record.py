@@ -24,8 +24,9 @@ class MemoryRecord:
             if not entry["isOpen"]
         ]
 
-    def is_in_wait(self):
-        return any(entry["isOpen"] for entry in self.entries.values())
+    def open_waits(self):
+        entries = self.entries.items()
+        return [{"name": name, "kind": one["kind"]} for name, one in entries if one["isOpen"]]
 
     def failed_steps(self):
         """Leaves out the cancelled steps, which a handler with parallel tasks may skip."""

@@ -36,7 +36,10 @@ def _print(**fields):
 
 @functools.cache
 def _workflow_of(version):
-    return _CLIENT.workflow("q", **({"version": version} if version else {}))
+    """Version 0 stands for a worker of release 0.10.0, whose writes carry no version."""
+    queue = _CLIENT.queue("q")
+    queue._definition.version = version
+    return queue
 
 
 class _WatchedJob:
@@ -89,7 +92,7 @@ def _handler_of(code, form):
             view.waive(name)
         reached = [one for one in code["paths"] if one["since"] <= job.version]
         body = (reached or code["paths"][:1])[-1]["body"]
-        program = {"body": body, "busyMs": 0, "isWorkflow": True, "trouble": "cancel"}
+        program = {"body": body, "busyMs": 0, "trouble": "cancel"}
         owner = types.SimpleNamespace(record=record)
         result = await Interpreter(program, None, form, owner).handle(view)
         if job.data > 0 and job.version > 0:

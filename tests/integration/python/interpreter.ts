@@ -4,7 +4,7 @@ import { type Client, JobFailedError, PermanentError } from "../../../lib/client
 import { runJob } from "../../../lib/client/testing/mod.ts";
 import type { Scenario } from "./scenarios.ts";
 
-const SETTINGS = { steps: true, retries: 1, backoffMs: 0 };
+const SETTINGS = { retries: 1, backoffMs: 0 };
 const runs = new Map<string, number>();
 
 function count(job, name: string): number {
@@ -30,8 +30,12 @@ function instructionsOf(client: Client, job) {
       }),
     large: ({ name }) => job.step(name, () => "x".repeat(4_200_000)),
     nested: ({ name }) => job.step(name, () => job.sleep("inner", 1_000)),
-    save: ({ name }) => job.save(name, (job.saved(name) ?? 0) + 1),
-    saved: ({ name }) => job.saved(name),
+    resume: ({ name }) =>
+      job.step("rows", async () => {
+        await job.save(name, (job.saved(name) ?? 0) + 1);
+        if (count(job, name) === 1) throw new Error("busy");
+        return job.saved(name);
+      }),
     sleep: ({ name }) => job.sleep(name, 50),
     until: ({ name }) => job.sleepUntil(name, new Date("2020-01-01")),
     wait: ({ name, signals, seconds = Infinity }) =>

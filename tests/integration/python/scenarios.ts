@@ -55,8 +55,8 @@ const SCENARIOS: readonly Omit<Scenario, "queue">[] = [
   },
   {
     name: "a cursor outlasts an attempt",
-    program: [{ do: "save", name: "c" }, failOnce, { do: "saved", name: "c" }],
-    result: [null, null, 2],
+    program: [{ do: "resume", name: "c" }],
+    result: [2],
   },
   {
     name: "sleeps repeat no step",

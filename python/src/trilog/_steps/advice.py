@@ -1,17 +1,10 @@
-"""Warns about handlers that rely on what only a workflow does, once for each declared queue."""
+"""The warnings about handlers that probably do not do what their authors expect."""
 
 import logging
-import math
 
-from .. import _clock
 from .._attempt import Attempt
-from .._json import time_of
-from .._options import Fields
-from .messages import SENT_HEADER
 
 log = logging.getLogger("trilog")
-
-_DEFAULT_UNIQUE_FOR_SECONDS = 3_600
 
 
 class Advice:
@@ -25,35 +18,6 @@ class Advice:
 
     def _warn(self, predicate: str) -> None:
         log.warning("Job %s %s", self._job["address"], predicate)
-
-    def suspended_after_failure(self, step: str) -> None:
-        self.once(
-            "caught step",
-            f"was suspended although step {step!r} had failed. That step will run again after the "
-            f"wait, even if an except block has compensated for it. With {self._declaration}, a "
-            "step is retried before its error is raised, and does not run again afterwards",
-        )
-
-    def suspended_in(self, name: str, wait: Fields) -> None:
-        """The id of a child or of a sent job is only a label, and no subscription holds an id."""
-        job = self._job
-        is_label = "parent" in job or SENT_HEADER in job.get("headers", {})
-        if job["id"] is None or is_label or self._queue.event:
-            return
-        end = _clock.application_time() + wait.get("seconds", 0 if "children" in wait else math.inf)
-        if "until_ms" in wait:
-            end = wait["until_ms"] / 1000
-        try:
-            added_at = time_of(job["time"]).timestamp()
-        except ValueError:  # Any producer can set the time.
-            return
-        if end - added_at > _DEFAULT_UNIQUE_FOR_SECONDS:
-            self.once(
-                "id",
-                f"may still be in wait {name!r} when its id expires, which by default is an hour "
-                "after it was added. Adding a job with the same id would then start a second job. "
-                "Use client.workflow, which deduplicates an id until its job has finished",
-            )
 
     def skipped_step(self, step: str) -> None:
         """Every such job warns, because the line is how an operator finds it."""
@@ -79,18 +43,12 @@ class Advice:
             "results, or call job.restart (continue-as-new) between the calls of job.children",
         )
 
-    def ignored_retries(self, step: str) -> None:
-        reason = f"only a workflow retries single steps. Use {self._declaration}"
-        if self._queue.is_workflow:
-            reason = "it is nested. Give the option to the outermost step"
-        self.once("retries", f"ignores the retries of step {step!r}, because {reason}")
-
-    def ignored_timeout(self, step: str) -> None:
-        reason = (
-            "that option works only in a workflow (client.workflow), and not for a step inside "
-            "another step"
+    def ignored_option(self, option: str, step: str) -> None:
+        self.once(
+            option,
+            f"ignores the {option} of step {step!r}, because it is called inside another step or "
+            "before the handler. Give the option to a step that the handler itself calls",
         )
-        self.once("timeout", f"ignores the timeout of step {step!r}, because {reason}")
 
     def replayed_before_save(self, step: str, cursor: str) -> None:
         self.once(
@@ -104,9 +62,5 @@ class Advice:
         self.once(
             "excess retries",
             f"retries step {step!r} at most {retries} times, because a step cannot have more "
-            "retries than its workflow. Raise the workflow's option retries to allow more",
+            "retries than its queue. Raise the queue's option retries to allow more",
         )
-
-    @property
-    def _declaration(self) -> str:
-        return "event.workflow" if self._queue.event else "client.workflow"

@@ -1,7 +1,7 @@
 """Steps read private state of asyncio, and silently find nothing where a Python has changed it.
 
 On a Python that the package has not been tested with, a starting worker therefore stages each
-situation that `branches.py`, `task_groups.py` and `failures.py` must recognise.
+situation that `branches.py` and `task_groups.py` must recognise.
 """
 
 import asyncio
@@ -13,7 +13,6 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
 from .branches import is_in_race, watch_branch, watch_races
-from .failures import is_exception_retrieved
 from .task_groups import failing_groups
 
 log = logging.getLogger("trilog")
@@ -48,7 +47,6 @@ async def _run_probes() -> list[str]:
         "a race that is lost": _sees_lost_race,
         "a task that is being cancelled": _sees_cancellation,
         "a task group that has failed": _sees_failed_group,
-        "an exception that was retrieved": _sees_retrieved_exception,
     }
     # A probe that raises has failed too.
     outcomes = await asyncio.gather(*(one() for one in probes.values()), return_exceptions=True)
@@ -107,11 +105,3 @@ async def _sees_failed_group() -> bool:
 
     await asyncio.gather(run_group(), return_exceptions=True)
     return len(found) == 1
-
-
-async def _sees_retrieved_exception() -> bool:
-    task = asyncio.create_task(_fail())
-    await asyncio.wait([task])
-    was_retrieved = is_exception_retrieved(task)
-    task.exception()
-    return not was_retrieved and is_exception_retrieved(task)

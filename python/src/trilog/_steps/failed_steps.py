@@ -3,9 +3,10 @@
 import threading
 from dataclasses import dataclass
 
+from .._causes import members_of
 from .._errors import Retry, StepError
 from .._options import Fields
-from .._verdicts import Verdict, members_of
+from .._verdicts import Verdict
 from .deferred_failures import DeferredFailures
 
 #: A server stores twice as many units of UTF-16, so it never shortens these texts further.

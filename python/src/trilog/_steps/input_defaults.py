@@ -12,41 +12,57 @@ from .._json import convert, dumps
 
 #: The TypeScript library stores the same list of `[path, value]` in this cursor.
 CURSOR = "trilog-defaults"
-#: Each check costs two conversions, and a list has a path for each item.
-_MAX_CHECKED_PATHS = 100
 
 _Path = tuple[str, ...]
 
 
 class InputDefaults:
+    """Finding the defaults costs more than a simple job, so it waits until they must be stored."""
+
     def __init__(self, attempt: Attempt, data: Any) -> None:
         self._kind, self._text = attempt.queue.input, attempt.job["message"]
         self.data = data
-        self._written = _written(data)
-        self.added = dict(_added_values(self._input(), self._written))
-        if self._written != _written(data):
-            # Pydantic makes an `Iterable` an iterator, which writing has used up.
-            self.data, self.added = self._converted(self._input()), {}
+        #: The handler may change `data`, but not this second conversion.
+        self._copy = self._converted(self._input())
+        self._added: dict[_Path, object] | None = None
 
-    def restore(self, cursor: object) -> list[list[object]] | None:
-        """Puts the values of earlier runs into `data`, and returns the cursor if it must grow."""
-        stored = cursor if isinstance(cursor, list) else []
-        earlier = {tuple(path): value for path, value in stored}
+    @property
+    def are_repeatable(self) -> bool:
+        """Whether a new run would get the same input, even if nothing is stored."""
+        try:
+            return bool(self.data == self._copy)
+        except Exception:  # A field such as an array of NumPy cannot be compared.
+            return False
+
+    def restore(self, cursor: object) -> None:
+        """Precedes the handler, and puts the values of earlier runs into `data`."""
+        written = _written(self.data)
+        self._added = dict(_added_values(self._input(), written))
+        if written != _written(self.data):
+            # Pydantic makes an `Iterable` an iterator, which writing has used up.
+            self.data, self._added = self._copy, {}
+        earlier = _values_in(cursor)
         changed = {
             path: earlier[path]
-            for path, value in self.added.items()
+            for path, value in self._added.items()
             if type(earlier.get(path)) is type(value) and earlier[path] != value
         }
         if changed:
             merged = self._input()
             for path, value in changed.items():
-                merged = _with_value(merged, self._written, path, value)
+                merged = _with_value(merged, written, path, value)
             # The type of a later release may refuse a default of an earlier one.
             with contextlib.suppress(TrilogError):
                 self.data = self._converted(merged)
-                self.added = dict(_added_values(self._input(), _written(self.data)))
-        fresh = [[list(path), value] for path, value in self.added.items() if path not in earlier]
-        return [*stored, *fresh] if fresh else None
+                self._added = dict(_added_values(self._input(), _written(self.data)))
+
+    def cursor_after(self, cursor: object) -> list[list[object]] | None:
+        """Returns the new value of the stored cursor, if that must grow."""
+        added, earlier = self._added, _values_in(cursor)
+        if added is None:
+            added = dict(_added_values(self._input(), _written(self._copy)))
+        fresh = {path: value for path, value in added.items() if path not in earlier}
+        return [[list(path), value] for path, value in (earlier | fresh).items()] if fresh else None
 
     def _input(self) -> Any:
         return json.loads(self._text.removeprefix("\ufeff")) if self._text else None
@@ -54,27 +70,9 @@ class InputDefaults:
     def _converted(self, value: object) -> Any:
         return convert(self._kind, value, "use the input of the job")
 
-    def converted_again(self) -> dict[_Path, object]:
-        """Returns the values that a new run would add."""
-        return dict(_added_values(self._input(), _written(self._converted(self._input()))))
 
-
-def generated_path(attempt: Attempt, data: object) -> str | None:
-    """Returns the place of a default that differs in each run. A queue checks each place once."""
-    checked = attempt.queue.checked_defaults
-    if attempt.queue.input is None or len(checked) >= _MAX_CHECKED_PATHS:
-        return None
-    try:
-        defaults = InputDefaults(attempt, data)
-        if checked.issuperset(defaults.added):
-            return None
-        checked.update(defaults.added)
-        # The handler may have changed `data`.
-        first, second = defaults.converted_again(), defaults.converted_again()
-    except Exception:  # The job is suspended already, and its next run reports a validator's error.
-        return None
-    paths = (path for path, value in first.items() if second.get(path) != value)
-    return next((".".join(("data", *path)) for path in paths), None)
+def _values_in(cursor: object) -> dict[_Path, object]:
+    return {tuple(path): value for path, value in cursor} if isinstance(cursor, list) else {}
 
 
 def _written(data: object) -> Any:

@@ -4,47 +4,44 @@ import threading
 from typing import Any
 
 from .._attempt import Attempt
-from . import input_defaults
+from .input_defaults import CURSOR, InputDefaults
 from .messages import Scopes
 from .steps import Steps
 
 
 class LazySteps:
     def __init__(self, attempt: Attempt, data: Any) -> None:
-        self._attempt, self._data = attempt, data
+        self._attempt = attempt
         self._lock = threading.Lock()
         self._has_ended_unused = False
         #: They exist from the start, because the handler's tasks inherit its scope.
         self.scopes = Scopes(attempt.job["address"])
         self.created: Steps | None = None
-        #: The cursor with the generated defaults of the input, if this run must store it.
-        self.new_defaults: object = None
+        is_typed = data is not None and attempt.queue.input is not None
+        self._defaults = defaults = InputDefaults(attempt, data) if is_typed else None
         attempt.match.has_valid_input = True
         # A run must be compared with its record even if its handler calls nothing.
-        if attempt.job["steps"] or attempt.job.get("in_wait") or attempt.match.uncalled:
+        if attempt.job.get("steps") or attempt.job.get("in_wait") or attempt.match.required:
             self.get()
+        #: The input, with the defaults that its type has generated in an earlier run.
+        self.data = data
+        #: Whether new defaults are stored before the handler begins, and not at its first call.
+        self.stores_defaults_first = False
+        if defaults is not None and (self.created is not None or not defaults.are_repeatable):
+            defaults.restore(self.created and self.created.names.value_of_cursor(CURSOR))
+            self.data, self.stores_defaults_first = defaults.data, True
 
     def get(self) -> Steps:
         if self.created is not None:
             return self.created
         with self._lock:
             if self.created is None:
-                steps = Steps(self._attempt, self.scopes, self._data)
+                steps = Steps(self._attempt, self.scopes, self._defaults)
                 if self._has_ended_unused:
                     steps.end_handler(None)
                     steps.end_run(None)
                 self.created = steps
             return self.created
-
-    def stable_input(self) -> Any:
-        """Returns the input with the defaults that its type has generated in an earlier run."""
-        queue = self._attempt.queue
-        if self._data is None or queue.input is None or not queue.is_workflow:
-            return self._data
-        defaults, steps = input_defaults.InputDefaults(self._attempt, self._data), self.created
-        cursor = steps and steps.names.claim("read cursor", input_defaults.CURSOR, "cursor")
-        self.new_defaults = defaults.restore(cursor and cursor.value)
-        return defaults.data
 
     @property
     def next_position(self) -> int:

@@ -34,7 +34,7 @@ def encoded(
     if not isinstance(topic, str):
         reason = (
             "its destination must be a queue, an event or the name of a topic. Pass the result "
-            "of client.workflow or client.event as the first argument"
+            "of client.queue or client.event as the first argument"
         )
         raise invalid("send the message", reason)
     body = value if isinstance(value, str | bytes) else dumps(value, "send the message")

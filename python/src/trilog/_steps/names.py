@@ -84,7 +84,7 @@ class Names:
             if name in self._failed:
                 reason = (
                     "the handler has used this name already, for a step that has failed "
-                    "permanently. A workflow retries its steps itself, so remove your own retry "
+                    "permanently. The worker retries steps itself, so remove your own retry "
                     "loop around this step, or add the attempt number to its name"
                 )
             raise invalid(f"{action} {name!r}", reason)

@@ -10,7 +10,6 @@ from .._errors import invalid
 from .._options import Fields, SendAtEndOptions, SendOptions
 from .._requests import Operation
 from .messages import Scope, Scopes, encoded, recipient_of, warn_unless_json
-from .run_version import require_version
 
 
 class Outgoing:
@@ -38,7 +37,6 @@ class Outgoing:
         self, topic: object, value: object, if_dead: bool, options: SendAtEndOptions, scope: Scope
     ) -> None:
         with self._checked():
-            require_version(self._attempt, "send a message at the end")
             if not isinstance(if_dead, bool):
                 raise invalid("use option if_dead", "it is neither True nor False")
             if "delay" in options or "expires_in" in options:

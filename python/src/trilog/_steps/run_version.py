@@ -1,18 +1,10 @@
 """Sends the writes of a run with the version of its worker."""
 
 from .._attempt import Attempt
-from .._errors import invalid
 from .._options import Fields
 from .._requests import Operation
 from .uncalled_steps import UncalledSteps
 from .writes import write
-
-
-def require_version(attempt: Attempt, action: str) -> None:
-    if not attempt.queue.version:
-        declaration = "event.workflow" if attempt.queue.event else "client.workflow"
-        reason = f"that needs a workflow with a version. Pass version=1 to {declaration}"
-        raise invalid(action, reason)
 
 
 class RunVersion:
@@ -27,10 +19,10 @@ class RunVersion:
         attempt = self._attempt
         # A rollback must still reach a job that this worker has only replayed.
         is_open_wait = self.is_strict and route == "wait" and name in attempt.match.open_waits
-        if not attempt.queue.version or is_open_wait or self._uncalled.has_required():
+        if is_open_wait or self._uncalled.has_required():
             return (yield from write(attempt, route, name, fields))
         response = yield from write(
             attempt, route, name, {**fields, "version": attempt.queue.version}
         )
-        self.is_stored = True
+        self.is_stored = not response.get("needs_version")
         return response

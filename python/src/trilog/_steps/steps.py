@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from typing import Any, Literal, NoReturn
 
 from .._attempt import Attempt
+from .._causes import chain_of, members_of
 from .._clock import monotonic
 from .._errors import PermanentError, Release, StepError, Suspended, TrilogError, invalid
 from .._json import as_json, convert
@@ -22,15 +23,15 @@ from .._logs import escaped
 from .._options import Duration, Fields, seconds_of
 from .._records import NewMessage, Step
 from .._requests import Operation
-from .._verdicts import chain_of, is_final_failure, members_of, verdict_of
+from .._verdicts import is_final_failure, verdict_of
 from . import deferred_failures, input_defaults, transactions
 from .advice import Advice
 from .failed_steps import failed_steps_in, replayed_error_of
-from .failures import Failures
+from .input_defaults import InputDefaults
 from .messages import MessageList, Scope, Scopes
 from .names import Ended, Names, require_name, step_key
 from .outgoing import Outgoing
-from .run_version import RunVersion, require_version
+from .run_version import RunVersion
 from .task_groups import failing_groups
 from .uncalled_steps import UncalledSteps
 from .workflow_run import WorkflowRun
@@ -63,9 +64,10 @@ class OpenWait:
 
 
 class Steps:
-    def __init__(self, attempt: Attempt, scopes: Scopes, data: object) -> None:
+    def __init__(self, attempt: Attempt, scopes: Scopes, defaults: InputDefaults | None) -> None:
         self._attempt = attempt
-        self.names = Names(attempt.job["steps"])
+        delivered = attempt.job.get("steps", [])
+        self.names = Names(delivered)
         self.scopes = scopes
         self.outgoing = Outgoing(attempt, self.scopes, self.checked)
         self._save_numbers = itertools.count(1)
@@ -80,37 +82,32 @@ class Steps:
         self.cursors_outside_steps: dict[str, None] = {}
         #: Those that it has read before it replayed the step that precedes them in the record.
         self._read_before_step: set[str] = set()
-        #: The steps of a plain queue that have failed, and that have not been repeated.
-        self._caught_steps: set[str] = set()
         #: The steps that the handler has cancelled since it last started one.
         self._cancelled_steps: set[str] = set()
-        self.workflow: WorkflowRun | None = None
-        if attempt.queue.is_workflow:
-            cursor = self.names.value_of_cursor(deferred_failures.CURSOR)
-            deferred = deferred_failures.DeferredFailures(cursor)
-            self.workflow = WorkflowRun(attempt, deferred)
-        of_earlier_runs = [
-            step for step in attempt.job["steps"] if step["name"] not in attempt.given_steps
-        ]
-        self.uncalled = UncalledSteps(
-            [] if self.workflow is None else of_earlier_runs,
-            attempt.match,
-            may_waive=attempt.queue.version > 0,
-        )
+        cursor = self.names.value_of_cursor(deferred_failures.CURSOR)
+        self.workflow = WorkflowRun(attempt, deferred_failures.DeferredFailures(cursor))
+        of_earlier_runs = [step for step in delivered if step["name"] not in attempt.given_steps]
+        self.uncalled = UncalledSteps(of_earlier_runs, attempt.match)
         self.version = RunVersion(attempt, self.uncalled)
         self._advice = Advice(attempt)
-        self._data = data
+        #: The defaults of the input, until they are stored.
+        self._defaults = defaults
         self._phase: Literal["running", "returned", "failed"] = "running"
         #: Whether the run is over, so that it starts and stores nothing more.
         self._is_over = False
-        self._failures = Failures()
+        #: The types of the steps' errors. Exceptions would keep their steps' variables alive.
+        self._error_types: set[type[BaseException]] = set()
         #: The first mistake of usage. If a step may have made it, no running step can be trusted.
         self._mistake: TrilogError | None = None
         self._may_mistake_be_in_step = False
         attempt.log.begin_replay(self.names.count, attempt.job.get("in_wait", False))
         attempt.on_interrupted = self.scopes.discard
 
-    def store_defaults(self, cursor: object) -> Operation[None]:
+    def store_defaults(self) -> Operation[None]:
+        defaults, self._defaults = self._defaults, None
+        stored = self.names.value_of_cursor(input_defaults.CURSOR)
+        if defaults is None or (cursor := defaults.cursor_after(stored)) is None:
+            return
         try:
             value = as_json(cursor, "store them")
         except TrilogError as error:
@@ -120,36 +117,36 @@ class Steps:
             )
             self._advice.once("defaults", f"has defaults in its input. {error}. {advice}")
         else:
-            yield from self._save(input_defaults.CURSOR, {"value": value})
+            fields = {"value": value, "sequence": next(self._save_numbers)}
+            yield from self.store("save", input_defaults.CURSOR, fields)
 
     def end_handler(self, error: BaseException | None) -> float:
         """Returns how many seconds the run waits for the steps that are still running."""
         end_reason = self._attempt.end_reason
-        self._failures.end_handler()
         if error is None and isinstance(end_reason, Suspended):
             self._warn(
                 "is suspended, so the result of its handler is ignored. Do not catch "
                 "trilog.Suspended. A race cannot end a wait, so give the wait its own timeout"
             )
-        if error is None and self.workflow is not None and self.may_go_on:
+        if error is None and self.may_go_on:
             self._mistake = self._race_mistake()
         if error is None and (wait := self.open_wait) is not None and not wait.follows_failure:
             reason = f"its handler returned during wait {wait.name!r}. Await every wait"
             self._mistake = self._mistake or invalid("finish the job", reason)
         self._phase = "returned" if error is None and self._mistake is None else "failed"
-        if (workflow := self.workflow) is not None:
-            if self._mistake is None and workflow.dies_of(error):
-                # Nothing more is stored, so that a retry of the dead job runs its steps again.
-                self._attempt.has_unstored_failure = self._is_over = True
-                workflow.failed.reveal_causes()
-            if isinstance(error, StepError) and self.names.has_stored_failure(error.step):
-                self._advice.ended_with_stored_failure(error.step)
-            workflow.may_raise = False
+        if self._mistake is None and self.workflow.dies_of(error):
+            # Nothing more is stored, so that a retry of the dead job runs its steps again.
+            self._attempt.has_unstored_failure = self._is_over = True
+            self.workflow.failed.reveal_causes()
+        if isinstance(error, StepError) and self.names.has_stored_failure(error.step):
+            self._advice.ended_with_stored_failure(error.step)
+        self.workflow.may_raise = False
         if isinstance(error, asyncio.CancelledError) and end_reason is not None:
             # No step can be stored any more, and a task that stayed would look like a hung handler.
             return 0
-        has_timed_out = any(isinstance(one, TimeoutError) for one in chain_of(error))
-        if has_timed_out and not self._failures.is_from_step(error):
+        types = {type(one) for one in chain_of(error)}
+        has_timed_out = any(issubclass(one, TimeoutError) for one in types)
+        if has_timed_out and types.isdisjoint(self._error_types):
             return SUSPECTED_LOSER_PATIENCE
         return LOSER_PATIENCE if self._phase == "returned" else math.inf
 
@@ -163,17 +160,14 @@ class Steps:
 
     def is_behind(self) -> bool:
         """Whether the final failure of a step must be raised before the run waits or ends."""
-        return self.workflow is not None and self.workflow.is_behind()
+        return self.workflow.is_behind()
 
     @property
     def has_failures(self) -> bool:
-        workflow = self.workflow
-        return workflow is not None and bool(workflow.failed or workflow.failed.deferred)
+        return bool(self.workflow.failed or self.workflow.failed.deferred)
 
     def store_failures(self, *, with_pending: bool = False) -> Operation[None]:
         """Is called before anything else when the handler goes on from a `StepError`."""
-        if self.workflow is None:
-            return
         failed = self.workflow.failed
         failures = failed.to_store(with_pending=with_pending)
         if failures and not with_pending:
@@ -188,7 +182,6 @@ class Steps:
 
     def store_last_failures(self, error: BaseException | None) -> Operation[None]:
         """A job that is done stores them for its history, and a retried one for its next run."""
-        assert self.workflow is not None
         workflow, failed = self.workflow, self.workflow.failed
         error = self._mistake or workflow.ending or error
         if self._attempt.end_reason is not None or self._may_mistake_be_in_step:
@@ -214,7 +207,6 @@ class Steps:
 
     def defer_failures(self) -> Operation[None]:
         """A sibling may hang until the attempt times out, after which nothing can be saved."""
-        assert self.workflow is not None
         if self.may_go_on and self._attempt.end_reason is None and self.workflow.failed.must_defer:
             self.workflow.failed.defer()
             # The end of the run repeats a write that has failed, and reports its error.
@@ -243,9 +235,7 @@ class Steps:
                 del error  # Its traceback holds this frame.
 
     def _prevailing(self, error: BaseException | None, *, is_stopped: bool) -> BaseException | None:
-        hidden = self._failures.take_hidden_by(error)
-        if (workflow := self.workflow) is None:
-            return error if hidden is None or self._is_permanent(error) else hidden
+        workflow = self.workflow
         ending, workflow.ending, workflow.may_raise = workflow.ending, None, False
         if error is None and ending is None and self._mistake is None:
             self.warn_if_path_changed()
@@ -267,8 +257,7 @@ class Steps:
             if error.code == "invalid_argument":
                 self._mistake = self._mistake or error
                 self._may_mistake_be_in_step |= self.scopes.caller is not self.scopes.attempt
-                if self.workflow is not None:
-                    self.workflow.may_raise = False
+                self.workflow.may_raise = False
             raise
 
     def claim_step(self, name: str, run: object, retries: int | None) -> Ended | None:
@@ -277,8 +266,8 @@ class Steps:
             ended = self.names.claim("run step", name, "step")
             if self.version.is_strict and self.scopes.is_called_by_step:
                 reason = (
-                    "it is inside another step, which a workflow with a version does not allow, "
-                    "because a replay would never call it. Make the outer step a plain function"
+                    "it is inside another step, so a replay would never call it. Make the outer "
+                    "step a plain function"
                 )
                 raise invalid(f"run step {name!r}", reason)
             if ended is not None:
@@ -291,7 +280,7 @@ class Steps:
             if type(retries) is not int or retries < 0:
                 raise invalid("use option retries", "it is not a whole number of 0 or more")
         if not self.sets_failure_aside:
-            self._advice.ignored_retries(name)
+            self._advice.ignored_option("retries", name)
         elif retries > self._attempt.terms["retries"]:
             self._advice.excess_retries(name, self._attempt.terms["retries"])
         return None
@@ -303,7 +292,7 @@ class Steps:
             if (seconds := seconds_of("timeout", timeout)) == 0:
                 raise invalid("use option timeout", "it is 0. Omit it to set no limit")
         if not self.sets_failure_aside:
-            self._advice.ignored_timeout(name)
+            self._advice.ignored_option("timeout", name)
         return seconds
 
     def require_timely_call(self) -> None:
@@ -316,19 +305,15 @@ class Steps:
 
     def waive(self, name: str) -> bool:
         with self.checked():
-            require_version(self._attempt, "waive a step")
             require_name("waive a step", name)
         self.waived.add(name)
         self.uncalled.note_call(name)
         return self.names.is_stored(name) or name in self._attempt.match.open_waits
 
     def check_transaction(self, action: str) -> None:
-        if (alias := transactions.open_transaction()) is None:
-            return
-        place = f"inside a transaction of database {alias}. {transactions.HAZARD}"
-        if self.workflow is not None:
-            raise invalid(action, f"it is called {place}")
-        self._advice.once("transaction", f"is going to {action} {place}")
+        if (alias := transactions.open_transaction()) is not None:
+            place = f"inside a transaction of database {alias}"
+            raise invalid(action, f"it is called {place}. {transactions.HAZARD}")
 
     def received(self, name: str, ended: Ended) -> Any:
         """Returns the value of a stored step or wait, or raises its stored failure."""
@@ -341,7 +326,7 @@ class Steps:
 
     def note_result(self, index: float = math.inf) -> None:
         # The thread of a pool would pass its context on to the pool's next task.
-        if self.workflow is not None and self.scopes.caller is self.scopes.attempt:
+        if self.scopes.caller is self.scopes.attempt:
             self.workflow.note_result(index)
 
     def _note_step_error(self, name: str) -> None:
@@ -350,15 +335,15 @@ class Steps:
             self.open_wait.follows_failure = True
 
     def converted(self, name: str, value: object, kind: Any) -> Any:
-        """In a workflow, a type that a deployment has changed must not look like a failed step."""
-        with self.checked() if self.workflow else contextlib.nullcontext():
+        """A type that a deployment has changed must not look like a failed step."""
+        with self.checked():
             return convert(kind, value, f"use the value of step {name!r}")
 
     @property
     def sets_failure_aside(self) -> bool:
-        """Whether the calling code is a workflow's handler, and is outside its steps."""
+        """Whether the calling code is the handler, and is outside its steps."""
         is_handler = self.scopes.has_handler_begun and not self.scopes.is_called_by_step
-        return self.workflow is not None and is_handler and self.scopes.cut_off_caller is None
+        return is_handler and self.scopes.cut_off_caller is None
 
     def is_holding_calls(self) -> bool:
         """Whether a new call must wait, because a parallel branch may yet call a stored step."""
@@ -366,7 +351,7 @@ class Steps:
 
     def require_stored_calls(self) -> None:
         """Ends an idle run that would go on without calling an entry that its job requires."""
-        if self.workflow is not None and self.uncalled.has_required():
+        if self.uncalled.has_required():
             if self.may_go_on:
                 self.names_at_refusal = tuple(self.names.called), tuple(self.waived)
                 self.workflow.ending = self.uncalled.refuse()
@@ -380,8 +365,7 @@ class Steps:
 
     def vacate_slot(self) -> None:
         """No step can be running, because every new one is held back."""
-        if self.version.is_strict:
-            self._attempt.match.on_timeout = self.uncalled.refuse
+        self._attempt.match.on_timeout = self.uncalled.refuse
         if (owner := self._attempt.slot_owner) is not None:
             owner.vacate_slot(self._attempt)
 
@@ -394,12 +378,19 @@ class Steps:
         is_vacated = owner is not None and owner.lacks_slot(self._attempt)
         return is_vacated and self._attempt.end_reason is None
 
-    def store_version(self) -> Operation[None]:
-        """Precedes a new step, unless that cannot start anyway."""
+    def write_first(self) -> Operation[None]:
+        """Stores the defaults and the version before a new step, unless it cannot start anyway."""
         is_draining = self.sets_failure_aside and self._attempt.is_draining
         is_refused = self._mistake is not None or self._is_ending or is_draining
-        if not self.version.is_stored and not is_refused:
+        if is_refused:
+            return
+        yield from self.store_defaults()
+        if not self.version.is_stored:
             yield from self.store("version", None, {})
+
+    @property
+    def needs_first_write(self) -> bool:
+        return not self.version.is_stored or self._defaults is not None
 
     def warn_if_path_changed(self) -> None:
         """Is called when a job is done or suspended. A compensation is usually its newest step."""
@@ -408,7 +399,7 @@ class Steps:
 
     def go_on(self, name: str) -> None:
         """Is called before a new step, save or wait, which may compensate for a cancelled step."""
-        if self.workflow is not None and self.sets_failure_aside and self.may_go_on:
+        if self.sets_failure_aside and self.may_go_on:
             self.workflow.retry_failing_group()
             if (mistake := self._race_mistake()) is not None:
                 with self.checked():
@@ -434,8 +425,7 @@ class Steps:
 
     @contextlib.contextmanager
     def trying(self, name: str) -> Iterator[WorkflowRun]:
-        """Encloses a step of a workflow, until its caller has its value or an exception."""
-        assert self.workflow is not None
+        """Encloses a step of the handler, until its caller has its value or an exception."""
         self.go_on(name)
         try:
             yield self.workflow
@@ -448,7 +438,6 @@ class Steps:
 
     def after_failure(self, name: str) -> Operation[NoReturn]:
         """Raises the `StepError` of a step that was set aside, or ends the run, which is idle."""
-        assert self.workflow is not None
         if self._mistake is not None:
             raise self._mistake
         if not self.workflow.is_due(name):
@@ -459,14 +448,14 @@ class Steps:
 
     @contextlib.contextmanager
     def retrying_errors(self) -> Iterator[None]:
-        """Encloses a wait or a save, whose error a workflow cannot store.
+        """Encloses a wait or a save, whose error a job cannot store.
 
         Its handler would otherwise compensate for a call that may succeed in the next run.
         """
         try:
             yield
         except Exception as error:
-            if self.workflow is None or not self.sets_failure_aside or self._mistake is not None:
+            if not self.sets_failure_aside or self._mistake is not None:
                 raise
             if not self._is_over:
                 self.workflow.ending = self.workflow.ending or error
@@ -479,14 +468,13 @@ class Steps:
 
     def yield_step(self) -> None:
         """Follows a save. A long loop inside a step would otherwise outlast any grace period."""
-        if not self._attempt.queue.version or not self._attempt.is_draining:
+        if not self._attempt.is_draining:
             return
         if (scope := self.scopes.caller) is not None and scope is not self.scopes.attempt:
             scope.has_yielded = True
             raise Suspended
 
     def end_for_retry(self) -> Operation[NoReturn]:
-        assert self.workflow is not None
         if self._phase != "running" or self._is_ending or self._attempt.end_reason is not None:
             raise Suspended
         # Whatever the cluster refuses, the step that runs again meets too.
@@ -497,12 +485,11 @@ class Steps:
     @contextlib.contextmanager
     def running(self, name: str) -> Iterator[RunningStep]:
         """Encloses the function of a step and the storing of its value."""
-        trace, began = self._attempt.trace, self._failures.begin()
+        trace = self._attempt.trace
         unstored, step = self._attempt.unstored_steps, None
         self._attempt.log.end_replay()
         try:
             self._require_to_start(name)
-            self._caught_steps.discard(name)
             if not self.scopes.is_called_by_step:
                 # The handler has gone on without the losers of a race.
                 losers, self._cancelled_steps = self._cancelled_steps, set()
@@ -526,11 +513,7 @@ class Steps:
                 unstored.discard(name)
             if not (has_raised and self.sets_failure_aside):
                 self.names.release(name)
-            # The error of an inner step matters only if it fails the outer one too.
-            matters = not self._is_over and not self.scopes.is_called_by_step
-            self._failures.add(error, began, is_permanent=matters and self._is_permanent(error))
-            if matters and has_raised:
-                self._caught_steps.add(name)
+            self._error_types.add(type(error))
             raise
 
     def _require_to_start(self, name: str) -> None:
@@ -554,7 +537,7 @@ class Steps:
 
     @property
     def _is_ending(self) -> bool:
-        return self.workflow is not None and self.workflow.ending is not None
+        return self.workflow.ending is not None
 
     def _require_attempt(self) -> None:
         self._attempt.require_running()
@@ -581,9 +564,8 @@ class Steps:
             if not self.version.is_strict:
                 return cursor
             reason = (
-                "outside a step, a cursor could make a replay skip stored steps, so a workflow "
-                "with a version does not allow it. Move its loop into one step, or pass the "
-                "position to job.restart"
+                "outside a step, a cursor could make a replay skip stored steps. Move its loop "
+                "into one step, or pass the position to job.restart"
             )
             raise invalid(f"{action} {name!r}", reason)
 
@@ -620,8 +602,7 @@ class Steps:
         self._attempt.log.end_replay()
         self.scopes.note_save()
         self.go_on(name)
-        if self.workflow is not None:
-            self.workflow.failed.go_on()
+        self.workflow.failed.go_on()
         sent = {"messages": self.outgoing.traced(listed.messages)} if listed.messages else {}
         return self._save(name, {**fields, **sent})
 
@@ -630,22 +611,12 @@ class Steps:
         yield from self.store("save", name, {**fields, "sequence": next(self._save_numbers)})
         self.names.set_cursor(name, fields.get("value"))
 
-    def advise_suspended(self, name: str, wait: Fields) -> None:
-        for step in sorted(self._caught_steps):
-            self._advice.suspended_after_failure(step)
-        self._advice.suspended_in(name, wait)
-        if path := input_defaults.generated_path(self._attempt, self._data):
-            self._advice.once(
-                "defaults",
-                f"gets another value for {path} on every replay, because its input type generates "
-                "that default. Generate it in a step, or use client.workflow, which stores "
-                "defaults",
-            )
-
     def _warn(self, predicate: str) -> None:
         log.warning("Job %s %s", self._attempt.job["address"], predicate)
 
     def store(self, route: str, name: str | None, fields: Fields) -> Operation[Fields]:
+        if route != "restart":
+            yield from self.store_defaults()
         for parameter in ("messages", "at_end", "at_end_or_death"):
             if messages := fields.get(parameter):
                 yield from self.outgoing.prepare_topics(messages)

@@ -20,11 +20,21 @@ from .steps import SLOW_STEP_SECONDS
 _ITERATIONS_PER_TURN = 32
 
 
+def has_ready_work(loop: asyncio.AbstractEventLoop) -> bool:
+    """Only asyncio's own loop shows that it has nothing else to run."""
+    return bool(getattr(loop, "_ready", True))
+
+
 class TaskOrder:
-    def __init__(self, next_position: int, on_slow_step: Callable[[], None]) -> None:
+    def __init__(
+        self,
+        handler_task: asyncio.Task[Any] | None,
+        next_position: int,
+        on_slow_step: Callable[[], None],
+    ) -> None:
         """`next_position` is the number of steps that earlier runs have stored."""
         self._on_slow_step = on_slow_step
-        self._handler_task = asyncio.current_task()
+        self._handler_task = handler_task
         self._is_parallel = False
         self._positions = itertools.count(next_position)
         self._arrivals = itertools.count()
@@ -46,7 +56,7 @@ class TaskOrder:
 
         With `after_new_tasks`, the tasks that the handler has just created make their calls first.
         """
-        if self._note_caller() or (after_new_tasks and self._has_ready_work):
+        if self._note_caller() or (after_new_tasks and has_ready_work(self._loop)):
             await self._await_turn(position)
 
     @contextlib.asynccontextmanager
@@ -177,11 +187,6 @@ class TaskOrder:
         self._begin_turn()
         await future
 
-    @property
-    def _has_ready_work(self) -> bool:
-        """Only asyncio's own loop shows that it has nothing else to run."""
-        return bool(getattr(self._loop, "_ready", True))
-
     def _begin_turn(self) -> None:
         if self._iterations_left == 0:
             self._loop.call_soon(self._iterate)
@@ -189,7 +194,7 @@ class TaskOrder:
 
     def _iterate(self) -> None:
         self._iterations_left -= 1
-        if self._iterations_left > 0 and self._has_ready_work:
+        if self._iterations_left > 0 and has_ready_work(self._loop):
             self._loop.call_soon(self._iterate)
             return
         self._iterations_left = 0

@@ -22,12 +22,14 @@ _LONG_TURN = 0.02
 
 
 class ThreadOrder:
-    def __init__(self, next_position: int, on_slow_step: Callable[[], None]) -> None:
+    def __init__(
+        self, handler_thread: int, next_position: int, on_slow_step: Callable[[], None]
+    ) -> None:
         """`next_position` is the number of steps that earlier runs have stored."""
         self._on_slow_step = on_slow_step
         self._changed = Condition()
         self._changed_at = monotonic()
-        self._handler_thread = get_ident()
+        self._handler_thread = handler_thread
         self._is_parallel = False
         self._positions = itertools.count(next_position)
         #: The positions of the results that threads have asked for and not yet received.

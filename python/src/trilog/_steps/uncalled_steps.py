@@ -1,7 +1,8 @@
 """Knows which stored steps a run has not called yet.
 
-A job with a version requires every step and wait, and any other job only the steps that have
-failed. "Versions" and "Skipped failures" in the design of TypeScript's library give the reasons.
+A job with a version requires every step and wait. One of version 0 requires its waits and the steps
+that have failed. "Versions" and "Jobs of version 0" in the design of TypeScript's library give the
+reasons.
 """
 
 from collections.abc import Callable, Iterable
@@ -20,11 +21,11 @@ SECONDS_IN_SLOT = 0.02
 
 
 class UncalledSteps:
-    def __init__(self, delivered: list[Fields], match: RecordMatch, *, may_waive: bool) -> None:
-        self._match, self._may_waive = match, may_waive
+    def __init__(self, delivered: list[Fields], match: RecordMatch) -> None:
+        self._match = match
         failures = {step["name"]: step["error"] for step in delivered if step.get("error")}
         #: The kinds of the entries that this run must still call or waive. Threads share it.
-        self._required = match.uncalled if match.version else dict.fromkeys(failures, "step")
+        self._required = match.required
         cancelled = [name for name, failure in failures.items() if is_cancellation(failure)]
         self._has_cancellations = bool(cancelled)
         #: The steps that a job without a version need not call once it has parallel tasks.
@@ -62,15 +63,15 @@ class UncalledSteps:
     def note_cursor_read(self) -> None:
         """A stored cursor lets an unchanged handler without a version resume behind any step."""
         self.last = None
-        self._excuse_failures()
+        self._excuse_version_0()
 
     def note_return_before_steps(self) -> None:
         """Such a handler has found that its job is not needed, or has worked without steps."""
-        if not self.has_required():
+        if "step" not in self._required.copy().values():
             self.last = None
-        self._excuse_failures()
+        self._excuse_version_0()
 
-    def _excuse_failures(self) -> None:
+    def _excuse_version_0(self) -> None:
         if not self._match.version:
             self._forget(list(self._required))
 
@@ -99,16 +100,6 @@ class UncalledSteps:
         return invalid("continue the job", self._match.refusal)
 
     def _reason_of(self, name: str, kind: str) -> str:
-        if not self._match.version:
-            remedy = "" if self._may_waive else "give the workflow a version and "
-            return (
-                f"it may have compensated for the failure of step {name!r} in an earlier run, but "
-                "this handler continues without calling that step. Restore the call and the code "
-                "that catches its error, before any new step, and retry the job if it is dead. "
-                "The step's function may be empty. If other jobs have stored different steps at "
-                f"that point, {remedy}branch on job.waive({name!r}). If the handler is unchanged, "
-                "it depends on something outside its steps, such as the time"
-            )
         if self._unaccepted is None:
             return self._match.reason_of(name, kind)
         wait, signal = self._unaccepted

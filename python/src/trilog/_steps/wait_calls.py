@@ -12,7 +12,6 @@ from .._options import Fields
 from .._requests import Operation
 from .branches import watch_branch, watch_races
 from .names import Ended, other_kind_error
-from .run_version import require_version
 from .steps import OpenWait, Steps
 from .task_groups import failing_groups
 from .waits import Wait, require_room_for_children
@@ -58,7 +57,6 @@ class WaitCalls:
         """Returns the state in JSON's types, once it has been checked like an input."""
         action, is_in_step = "restart the job", self._steps.scopes.is_called_by_step
         with self._checked():
-            require_version(self._attempt, action)
             if is_in_step:
                 raise invalid(action, "a step cannot do that. Move the call out of the step")
             if (other := self._steps.open_wait) is not None and not other.is_unneeded:
@@ -107,7 +105,7 @@ class WaitCalls:
         own.follows_failure = False
         yield from self._steps.store_failures()
         workflow = self._steps.workflow
-        if workflow is not None and (workflow.failed.to_repeat or self._attempt.is_cancelling):
+        if workflow.failed.to_repeat or self._attempt.is_cancelling:
             workflow.end_for_retry()
 
     def restart(self, state: object) -> Operation[NoReturn]:
@@ -148,8 +146,6 @@ class WaitCalls:
         try:
             response = yield from self._steps.store("wait", wait.name, fields)
             if response["suspended"]:
-                if self._steps.workflow is None:
-                    self._steps.advise_suspended(wait.name, fields)
                 self._steps.warn_if_path_changed()
                 self._attempt.end(None, {}, Suspended())
                 raise Suspended

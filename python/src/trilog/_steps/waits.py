@@ -73,12 +73,7 @@ def wait_for(
 
 
 def children(
-    name: str,
-    given: Iterable[Child[Any]],
-    timeout: Duration | None,
-    repairable: bool | None,
-    *,
-    is_workflow: bool,
+    name: str, given: Iterable[Child[Any]], timeout: Duration | None, repairable: bool | None
 ) -> Wait:
     listed = list(given)
     valid = [child for child in listed if isinstance(child, Child)]
@@ -90,7 +85,7 @@ def children(
         if not isinstance(repairable, bool | None):
             raise invalid("use option repairable", "it is neither True nor False")
         option = {"repairable": True} if repairable else {}
-        if repairable is None and is_workflow:
+        if repairable is None:
             option = {"report_permanent": True}
         return {"children": [child._message for child in valid], **_timeout(timeout), **option}
 

@@ -10,8 +10,9 @@ from contextvars import ContextVar
 from typing import NoReturn
 
 from .._attempt import Attempt
+from .._causes import chain_of, members_of
 from .._errors import Release, Retry, StepError, Suspended
-from .._verdicts import Verdict, chain_of, is_final_failure, members_of, verdict_of, verdict_of_all
+from .._verdicts import Verdict, is_final_failure, verdict_of, verdict_of_all
 from .deferred_failures import DeferredFailures
 from .failed_steps import FailedStep, FailedSteps, failure_of
 from .task_groups import errors_of, failing_groups

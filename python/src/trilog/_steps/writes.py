@@ -52,7 +52,7 @@ def _checked(
 
 def write(attempt: Attempt, route: str, name: str | None, fields: Fields) -> Operation[Fields]:
     """A version and a restart have no name."""
-    restarts_timeout = attempt.queue.is_workflow and route in ("step", "save")
+    restarts_timeout = route in ("step", "save")
     option = {"restart_timeout": True} if restarts_timeout else {}
     named = {} if name is None else {"name": name}
     response = yield from _send(attempt, route, {**named, **fields, **option})

@@ -15,14 +15,13 @@ from .._errors import TrilogError
 from .._options import Fields
 from .._worker import trilog_launcher
 from .._worker.interpreter import start_interpreter
-from .._worker.protocol import FromHandlers, HardLimit, timeout_message
+from .._worker.protocol import FromHandlers
 from .._worker.trilog_launcher import Setup
+from .hard_timeouts import HardTimeouts
 from .supervisor import Supervisor
 
 #: The time between the request to exit and the kill, in which `atexit` functions can flush.
 _EXIT_SECONDS = 2
-#: A handler has this long to notice its timeout.
-_HARD_TIMEOUT_MARGIN_SECONDS = 5
 
 #: The code of a handler process, which imports the package only after the launcher has run.
 _CODE = f"""sys.path.append({os.path.dirname(trilog_launcher.__file__)!r})
@@ -35,14 +34,18 @@ if not launch(setup):
 
 class Child:
     def __init__(
-        self, supervisor: Supervisor, setup: Setup, index: int, on_change: Callable[[], None]
+        self,
+        supervisor: Supervisor,
+        setup: Setup,
+        index: int,
+        on_change: Callable[[], None],
+        has_room: Callable[[], bool],
     ) -> None:
         """`index` counts from 0, and a replacement has that of the process that it replaces."""
         self._supervisor = supervisor
-        self._on_change = on_change
+        self._on_change, self._has_room = on_change, has_room
         self._loop = asyncio.get_running_loop()
         self._timers: dict[str, asyncio.TimerHandle] = {}
-        self._hard_limits: dict[str, asyncio.TimerHandle] = {}
         self.is_exiting = False
         self.index = index
         #: The time at which it had imported the application.
@@ -70,6 +73,9 @@ class Child:
             os.close(lifeline)
         self.pid = self._popen.pid
         self.process = supervisor.connect(connection, self._on_message)
+        self._hard_timeouts = HardTimeouts(
+            supervisor, self.process, replace=self._replace, stop=lambda: self.stop(0)
+        )
 
     def stop(self, grace_seconds: float) -> None:
         """Gives the process no more jobs, and ends it when its jobs or the grace period end."""
@@ -93,7 +99,8 @@ class Child:
         self.process.link.read()
         self.process.link.close()
         os.close(self._lifeline)
-        for timer in (*self._timers.values(), *self._hard_limits.values()):
+        self._hard_timeouts.close()
+        for timer in self._timers.values():
             timer.cancel()
         death = None if self.is_exiting else _cause_of(status)
         self._supervisor.detach(
@@ -103,15 +110,8 @@ class Child:
         return death
 
     def _on_message(self, message: FromHandlers) -> None:
+        self._hard_timeouts.on_message(message)
         match message:
-            case "start" | "restart", number, name, HardLimit() as limit:
-                if name in self._hard_limits:
-                    self._hard_limits[name].cancel()
-                seconds = limit.timeout_seconds + _HARD_TIMEOUT_MARGIN_SECONDS
-                timer = self._loop.call_later(seconds, self._at_hard_limit, number, name, limit)
-                self._hard_limits[name] = timer
-            case "returned", _, name if name in self._hard_limits:
-                self._hard_limits.pop(name).cancel()
             case "hello", _:
                 self.loaded_at = _clock.monotonic()
             case "signals", numbers:
@@ -124,28 +124,13 @@ class Child:
             case ("finished",):
                 self._await_exit()
 
-    def _at_hard_limit(self, number: int, name: str, limit: HardLimit) -> None:
-        expired = self._hard_limits.get(name)
-        self.process.link.read()
-        if self._hard_limits.get(name) is not expired or self.is_exiting:
-            return
-        del self._hard_limits[name]
-        message = timeout_message(limit.timeout_seconds)
-        self._supervisor.fail_job(self.process, number, name, message)
-        address, seconds = limit.log_fields["job_address"], limit.timeout_seconds
-        reason = (
-            f"the handler of job {address} is still running after its timeout of {seconds:g} "
-            "seconds"
-        )
-        self._retire(logging.ERROR, reason, limit.log_fields)
-        # The other jobs of a process that is blocked could never finish.
-        self.process.ping()
-        self._set_timer("ping", _EXIT_SECONDS, self._stop_if_blocked)
-
-    def _stop_if_blocked(self) -> None:
-        self.process.link.read()
-        if not self.process.is_responsive:
-            self.stop(0)
+    def _replace(self, reason: str, fields: Fields) -> bool:
+        """Without room for a replacement, the worker would run no job until an old process ends."""
+        if not self.process.is_retired and not self._has_room():
+            return False
+        if not self.is_exiting:
+            self._retire(logging.ERROR, reason, fields)
+        return True
 
     def _retire(self, level: int, reason: str, fields: Fields | None = None) -> None:
         self.process.is_retired = True

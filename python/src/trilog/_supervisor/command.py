@@ -35,8 +35,16 @@ def add_worker_flags(parser: argparse.ArgumentParser) -> None:
     add("--grace", type=float, metavar="SECONDS", help=grace)
     cut_off = "abort a job whose lease runs out while the cluster cannot be reached"
     add("--abort-when-cut-off", action="store_true", help=cut_off)
-    hard_timeout = "replace a process whose handler outlives its queue's timeout by 5 seconds"
-    add("--hard-timeout", action="store_true", help=hard_timeout)
+    hard_timeout = (
+        "replace a process whose handler outlives its queue's timeout by 5 seconds "
+        "(on, except on Windows)"
+    )
+    add(
+        "--hard-timeout",
+        action=argparse.BooleanOptionalAction,
+        default=WorkerOptions.hard_timeout,
+        help=hard_timeout,
+    )
     add("--max-jobs", type=int, metavar="N", help="replace a process after this many jobs")
     max_memory = "replace a process after a job if its memory has exceeded this"
     add("--max-memory", type=int, metavar="MIB", help=max_memory)

@@ -42,6 +42,7 @@ class _Embedded:
         self._wakeup = Wakeup()
 
     async def run(self) -> None:
+        self._supervisor.record_signals()
         while not self._has_finished and self._is_parent_alive():
             self._wakeup.set_within(_PARENT_CHECK_SECONDS)
             await self._wakeup.wait()

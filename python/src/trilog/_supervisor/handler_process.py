@@ -23,15 +23,17 @@ class HandlerProcess:
         self.is_responsive = True
         #: Its started jobs are released only when it has ended, because they may still be running.
         self.is_being_killed = False
+        #: The jobs whose handlers have outlived their timeouts, and may yet return in time.
+        self.overrunning: set[str] = set()
 
     @property
     def accepts_jobs(self) -> bool:
-        return self.is_responsive and not self.is_retired
+        return self.is_responsive and not self.is_retired and not self.overrunning
 
     def ping(self) -> None:
         if self.is_responsive:
             self.is_responsive = False
-            self.link.send(("ping",))
+            self.link.send(("ping", False))
 
 
 class Delivery(NamedTuple):

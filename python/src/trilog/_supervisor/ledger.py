@@ -22,6 +22,8 @@ from .turns import Turns
 _MAX_UNREPORTED = 1_000
 #: A timer of asyncio may fire as early as the resolution of its clock.
 _CLOCK_SECONDS = 0.001 + time.RESOLUTION_SECONDS
+#: Any other release would count as the interruption of a step.
+_UNSTARTED = {**AT_ONCE, "steps_ended": True}
 
 
 class Ledger:
@@ -39,8 +41,6 @@ class Ledger:
         self._turns = turns
         self._on_change = on_change
         self._paused_until = 0.0
-        #: Any other release would count as an interruption of a workflow's step.
-        self._unstarted = {**AT_ONCE, "steps_ended": True} if leases.queue.is_workflow else AT_ONCE
         self.assignments: list[Assignment] = []
         self._deadlines = Deadlines(leases, self._give_up) if abort_when_cut_off else None
         self.renewals = Renewals(leases, self._lose, self.leave_cluster, self._deadlines)
@@ -66,7 +66,7 @@ class Ledger:
         for at, job in enumerate(jobs):
             emptiest = max(accepting, key=lambda one: one.free_slots, default=None)
             if emptiest is None or (at < immediate and emptiest.free_slots <= 0):
-                self.reports.add(job["job"], "release", self._unstarted)
+                self.reports.add(job["job"], "release", _UNSTARTED)
                 continue
             emptiest.open.add(job["job"])
             emptiest.unstarted.add(job["job"])
@@ -108,7 +108,7 @@ class Ledger:
     ) -> None:
         for name in overdue:
             assignment.overdue.add(name)
-            self._close(assignment, name, "release", self._unstarted)
+            self._close(assignment, name, "release", _UNSTARTED)
         assignment.process.ping()
         if had_room.intersection(overdue):
             self._turns.record_missed_start(self, time.monotonic())
@@ -141,6 +141,11 @@ class Ledger:
         assignment.overdue.discard(name)
         self._on_change()
 
+    def add_late_success(self, name: str, fields: Fields, cluster: str | None) -> None:
+        """A restored cluster may use the name of a lost job for another."""
+        if cluster == self._leases.cluster and name not in self._leases.lost_names:
+            self.reports.add(name, "done", fields)
+
     def _take_turns(self, run_seconds: float) -> None:
         now = time.monotonic()
         if now >= self._paused_until and (pause := self._turns.pause_after(self, run_seconds, now)):
@@ -158,7 +163,7 @@ class Ledger:
         self.assignments.remove(assignment)
         for name in list(assignment.open):
             if name in assignment.unstarted:
-                self._close(assignment, name, "release", self._unstarted)
+                self._close(assignment, name, "release", _UNSTARTED)
             elif crash is None:
                 self._close(assignment, name, "release", AT_ONCE)
             else:

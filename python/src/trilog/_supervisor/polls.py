@@ -158,8 +158,7 @@ class Polls:
         wait_seconds = self._poll_seconds(demand)
         demand = {**demand, "wait_seconds": wait_seconds, "worker_name": self._worker_name}
         queue = self._leases.queue
-        if queue.version:
-            demand["version"] = queue.version
+        demand["version"] = queue.version
         fields = self._identity.next_request(demand, self._leases.names)
 
         def after_failure() -> Fields:

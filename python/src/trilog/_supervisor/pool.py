@@ -49,6 +49,8 @@ class Pool:
         loop.add_signal_handler(signal.SIGCHLD, self._wakeup.set)
         for number in (signal.SIGINT, signal.SIGTERM):
             loop.add_signal_handler(number, self._on_signal)
+        # The loop learns of a signal through its wakeup descriptor, whichever handler is installed.
+        self._supervisor.record_signals()
         while True:
             self._reap()
             self._start_missing()
@@ -109,10 +111,17 @@ class Pool:
         # Retired processes keep their memory until their jobs have ended.
         for index in missing[: 2 * count - len(self._children)]:
             try:
-                child = Child(self._supervisor, self._setup, index, self._wakeup.set)
+                child = Child(
+                    self._supervisor, self._setup, index, self._wakeup.set, self._has_room
+                )
             except (TrilogError, OSError) as error:
                 return self._after_failed_load(TrilogError("unavailable", str(error)))
             self._children[child.pid] = child
+
+    def _has_room(self) -> bool:
+        """Whether the replacement of a serving process could start at once."""
+        retired = sum(one.process.is_retired for one in self._children.values())
+        return retired < self._options.processes
 
     def _reap(self) -> None:
         """As the first process of a container, the command also inherits handlers' orphans."""

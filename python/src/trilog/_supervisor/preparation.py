@@ -22,7 +22,7 @@ async def prepare(leases: Leases) -> None:
             await transport.run(queue.has_own_group())
             await transport.run(queue.create_topics())
             has_topics = True
-            for line in await transport.run(queue.apply_settings("worker")):
+            for line in await transport.run(queue.apply_settings()):
                 leases.warn(line)
             return
         except ClusterRestoredError:

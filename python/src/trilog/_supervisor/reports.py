@@ -67,10 +67,19 @@ class Reports:
                 return await self._after_refusal(route, items, error)
             response = error.response
         for result in response["results"]:
+            if result.get("code") == "fenced":
+                self._after_fence(route, result["job"])
+                continue
             if result["status"] == "failure":
                 # The cluster has recorded this failure with its job.
                 self._warn(f"failed: {result['message']}")
             self._pass_on(result)
+
+    def _after_fence(self, route: str, name: str) -> None:
+        """As after a fenced renewal, the attempt has no outcome, and so calls no further hook."""
+        if route == "done":
+            self._warn("has ended after it had lost its lease, so its result is ignored")
+        self._pass_on({"job": name, "status": "success"})
 
     async def _after_refusal(self, route: str, items: list[Fields], error: TrilogError) -> None:
         if error.code not in (*INVALID_ITEM, "internal"):
@@ -105,11 +114,13 @@ class Reports:
     async def _report_instead(self, route: str, name: str, error: TrilogError) -> None:
         """Reports the error with which the cluster has refused the outcome of a job."""
         fields: Fields = {"job": name, "error": str(error)}
-        if route == "reject" and self._leases.queue.is_workflow:
+        if route == "reject":
             fields["awaits_repair"] = True
         try:
             response = await self._send(route, fields)
         except TrilogError as failure:
+            if failure.code == "fenced":
+                return self._after_fence(route, name)
             if failure.code != "internal":
                 raise
             self._forget(name)

@@ -3,6 +3,7 @@
 import asyncio
 import functools
 import logging
+import signal
 import socket
 import traceback
 from collections import Counter
@@ -16,6 +17,7 @@ from .._errors import TrilogError
 from .._worker.options import WorkerOptions
 from .._worker.protocol import FLUSH_SECONDS, START_SECONDS, FromHandlers, Plan
 from .._worker.stop import LAST_POLL_SECONDS
+from .._worker.stop_signals import STOP_SIGNALS
 from .handler_process import Assignment, HandlerProcess
 from .leases import Leases
 from .log_relay import LogRelay
@@ -36,9 +38,26 @@ class Supervisor:
         self._assignments: dict[HandlerProcess, list[tuple[ServedQueue, Assignment]]] = {}
         self._tasks: set[asyncio.Task[None]] = set()
         self._is_stopping = False
+        self._signalled_at: float | None = None
         self.log = LogRelay()
         self.failure: TrilogError | None = None
         asyncio.get_running_loop().set_exception_handler(self._on_loop_error)
+
+    def record_signals(self) -> None:
+        """Unlike a callback of the loop, this handler runs before the next message is handled."""
+        loop = asyncio.get_running_loop()
+
+        def record(*_: object) -> None:
+            self._signalled_at = _clock.monotonic()
+            loop.call_soon_threadsafe(lambda: self._pass_on_signal(*self._assignments))
+
+        for number in STOP_SIGNALS:
+            signal.signal(number, record)
+
+    def _pass_on_signal(self, *processes: HandlerProcess) -> None:
+        if self._signalled_at is not None:
+            for process in processes:
+                process.link.send(("signalled", self._signalled_at))
 
     def connect(
         self, connection: socket.socket, on_message: Callable[[FromHandlers], None]
@@ -60,6 +79,8 @@ class Supervisor:
             case "end", number, name, route, fields, run_seconds if assignments:
                 queue, assignment = assignments[number]
                 queue.ledger.end(assignment, name, route, fields, run_seconds)
+            case "late", number, name, fields, cluster if assignments:
+                assignments[number][0].ledger.add_late_success(name, fields, cluster)
             case "vacate" | "regain" as kind, number, name if assignments:
                 queue, assignment = assignments[number]
                 queue.ledger.set_vacated(assignment, name, kind == "vacate")
@@ -70,8 +91,10 @@ class Supervisor:
                 assignments[number][0].log_lines.add(address, line)
             case ("pong",):
                 process.is_responsive = True
-                for queue, _ in assignments or ():
-                    queue.wake()
+                self.wake(process)
+            case ("ask",):
+                self._pass_on_signal(process)
+                process.link.send(("answer",))
             case ("logged",):
                 self.log.confirm(process)
             case "hello", plans:
@@ -120,6 +143,16 @@ class Supervisor:
         for queue in self._queues.difference(self._declared.values()):
             if not queue.ledger.assignments:
                 queue.stop(_clock.monotonic() + LAST_POLL_SECONDS)
+
+    def wake(self, process: HandlerProcess) -> None:
+        """Follows a change after which the process may accept jobs again."""
+        for queue, _ in self._assignments.get(process, ()):
+            queue.wake()
+
+    def started_jobs(self, process: HandlerProcess) -> set[str]:
+        """Returns those that have no outcome yet."""
+        assignments = self._assignments.get(process, ())
+        return {name for _, one in assignments for name in one.open - one.unstarted}
 
     def fail_job(self, process: HandlerProcess, number: int, name: str, message: str) -> None:
         queue, assignment = self._assignments[process][number]

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from typing import Any
 
-from .._attempt import Attempt, Terms
+from .._attempt import Attempt, LostLeaseError, Terms
 from .._attempt_log import Line
 from .._clock import monotonic
 from .._definition import Definition
@@ -68,14 +68,19 @@ class Dispatcher:
     def is_stopping(self) -> bool:
         return self._lifetime.stop.is_requested
 
+    def is_signalled(self) -> bool:
+        return self._lifetime.signals.explain_failures
+
+    def ask_for_signals(self) -> Future[None] | None:
+        return self._lifetime.signals.ask()
+
     def is_draining(self) -> bool:
         return monotonic() >= self._lifetime.stop.drain_at
 
     def restart_timeout(self, attempt: Attempt) -> None:
         attempt.timed_from = monotonic()
         if attempt.name in self._calls and attempt.end_reason is None:
-            limit = HardLimit(attempt.terms["timeout_seconds"], log_fields_of(attempt))
-            self._send(("restart", self._number, attempt.name, limit))
+            self._send(("restart", self._number, attempt.name, _limit_of(attempt)))
 
     def report(self, attempt: Attempt, route: str | None, fields: Fields) -> None:
         now = monotonic()
@@ -95,9 +100,14 @@ class Dispatcher:
         attempt.failure = attempt.view = None
         # A job that has never started tells the supervisor to stop prefetching.
         run_seconds = now - attempt.started_at if attempt.started_at else math.inf
+        if route == "done":
+            self._calls.pop(attempt.name, None)
         self._send(("end", self._number, attempt.name, route, fields, run_seconds))
         # The report may belong to an abort.
         self._lifetime.alarm.set(now + _ABORT_SECONDS)
+
+    def report_late_success(self, attempt: Attempt, fields: Fields) -> None:
+        self._send(("late", self._number, attempt.name, fields, attempt.terms.get("cluster")))
 
     def report_progress(self, attempt: Attempt, value: object) -> None:
         self._send(("progress", self._number, attempt.name, value))
@@ -177,7 +187,7 @@ class Dispatcher:
         if not self._has_hard_timeout or not attempt.terms["timeout_seconds"]:
             return None
         self._calls[attempt.name] = set()
-        return HardLimit(attempt.terms["timeout_seconds"], log_fields_of(attempt))
+        return _limit_of(attempt)
 
     def follow_call(self, attempt: Attempt, call: Future[Any]) -> None:
         """Applies the hard limit of an `async` handler also to a call that it runs in a thread."""
@@ -218,7 +228,7 @@ class Dispatcher:
             if attempt.is_waiting:
                 attempt.end(None, {}, Suspended())
                 continue
-            error = TrilogError("fenced", f"Cannot continue the job: {reason}")
+            error = LostLeaseError("fenced", f"Cannot continue the job: {reason}")
             if attempt.abort(None, {}, error, monotonic()) and attempt.started_at:
                 _log_interruption(attempt, reason)
 
@@ -253,6 +263,8 @@ class Dispatcher:
             self.restart_timeout(attempt)
         if now < attempt.timed_from + timeout:
             return self._lifetime.alarm.set(attempt.timed_from + timeout)
+        if attempt.name in self._calls:
+            self._send(("overrun", self._number, attempt.name))
         time_out(attempt, timeout_message(timeout), now)
         attempt.interrupt(now)
 
@@ -265,6 +277,11 @@ class Dispatcher:
     @property
     def is_idle(self) -> bool:
         return not self._running and not self._waiting
+
+
+def _limit_of(attempt: Attempt) -> HardLimit:
+    timeout = attempt.terms["timeout_seconds"]
+    return {"timeout_seconds": timeout, "log_fields": log_fields_of(attempt)}
 
 
 def _log_interruption(attempt: Attempt, reason: str) -> None:

@@ -9,7 +9,6 @@ from typing import Any
 
 from .._async_transport import AsyncTransport
 from .._attempt import Attempt
-from .._child_queues import warn_about_child_queues
 from .._clock import monotonic
 from .._definition import Definition
 from .._errors import TrilogError, invalid
@@ -43,13 +42,13 @@ class Host:
             if queue.handler is None:
                 reason = "it has no handler. Declare one with its decorator `handler`"
                 raise invalid(f"start a worker of {queue.label}", reason)
-            warn_about_child_queues(queue)
         self._queues = queues
-        if self.needs_event_loop and any(queue.settings.get("steps") for queue in queues):
+        if self.needs_event_loop:
             warn_about_unknown_python()
         self._options = options
         self._context = ApplicationContext()
-        self._lifetime = Lifetime(options, lambda reason: self._channel.send(("retire", reason)))
+        self._lifetime = Lifetime(options, lambda message: self._channel.send(message))
+        self.signals = self._lifetime.signals
         self._dispatchers: list[Dispatcher] = []
         self._runners: list[TaskRunner | ThreadRunner] = []
         self._announced_stop = math.inf
@@ -195,6 +194,7 @@ class Host:
                 self._handle(message)
         finally:
             on_disconnect()
+            self.signals.disconnect()
             if not self._has_finished:
                 reason = "it has lost the process that renews its leases. Start the worker again"
                 self._fail(TrilogError("internal", f"Cannot continue the worker: {reason}"))
@@ -213,8 +213,12 @@ class Host:
             case "log", level, text, fields:
                 log.log(level, "%s", text, extra=fields)
                 self._channel.send(("logged",))
-            case ("ping",):
-                self._answer_ping()
+            case "ping", is_about_progress:
+                self._answer_ping(is_about_progress)
+            case "signalled", at:
+                self.signals.record(at)
+            case ("answer",):
+                self.signals.record_answer()
             case ("ready",):
                 self.ready.set()
             case ("retire",):
@@ -226,14 +230,23 @@ class Host:
             case "failed", code, text:
                 self._fail(TrilogError(code, text))
 
-    def _answer_ping(self) -> None:
+    def _answer_ping(self, is_about_progress: bool) -> None:
         """The answer passes through the event loop, which a handler may be blocking."""
-        if self._loop is None:
+        if self._loop is None or (is_about_progress and self._has_healthy_thread):
             return self._channel.send(("pong",))
         try:
             self._loop.call_soon_threadsafe(self._channel.send, ("pong",))
         except RuntimeError:  # The application has closed the loop.
             self._channel.send(("pong",))
+
+    @property
+    def _has_healthy_thread(self) -> bool:
+        return any(
+            attempt.end_reason is None
+            for dispatcher, runner in zip(self._dispatchers, self._runners, strict=True)
+            if isinstance(runner, ThreadRunner)
+            for attempt in dispatcher.running_attempts
+        )
 
     def _fail(self, error: TrilogError) -> None:
         self.failure = self.failure or error

@@ -6,19 +6,22 @@ from collections.abc import Callable
 
 from .alarm import Alarm
 from .options import WorkerOptions
+from .protocol import FromHandlers
 from .stop import Stop
+from .stop_signals import StopSignals
 
 #: macOS reports the peak of memory in bytes, and Linux in KiB.
 _UNITS_PER_MIB = 1 << 20 if sys.platform == "darwin" else 1 << 10
 
 
 class Lifetime:
-    def __init__(self, options: WorkerOptions, on_limit: Callable[[str], None]) -> None:
+    def __init__(self, options: WorkerOptions, send: Callable[[FromHandlers], None]) -> None:
         self._options = options
-        self._on_limit = on_limit
+        self._send = send
         self._job_numbers = itertools.count(1)
         self._is_retired = False
         self.stop = Stop()
+        self.signals = StopSignals(self.stop, lambda: send(("ask",)))
         #: Wakes the thread that applies the limits on time.
         self.alarm = Alarm()
 
@@ -52,5 +55,5 @@ class Lifetime:
 
     def _reach_limit(self, reason: str) -> None:
         if not self.is_over:
-            self._on_limit(reason)
+            self._send(("retire", reason))
             self.retire()

@@ -3,6 +3,7 @@
 import os
 import re
 import socket
+import sys
 from dataclasses import dataclass
 
 from .._errors import invalid
@@ -26,7 +27,8 @@ class WorkerOptions:
     name: str | None = None
     abort_when_cut_off: bool = False
     processes: int = 1
-    hard_timeout: bool = False
+    #: Windows has no handler process that could be replaced.
+    hard_timeout: bool = sys.platform != "win32"
     max_jobs: int | None = None
     #: In MiB.
     max_memory: int | None = None

@@ -47,10 +47,10 @@ def input_of(attempt: Attempt) -> Any:
 
 
 def complete(attempt: Attempt, job: BaseJob[Any], result: object) -> None:
-    if attempt.end_reason is not None:
+    if attempt.end_reason is not None and not attempt.may_succeed_late:
         return
     fields: Fields = {"run_seconds": round(monotonic() - attempt.started_at, 3)}
-    if attempt.terms["keeps_results"]:
+    if attempt.needs_result:
         action = "store the result of the job"
         try:
             if result is not None:
@@ -58,12 +58,16 @@ def complete(attempt: Attempt, job: BaseJob[Any], result: object) -> None:
             convert(attempt.queue.output, fields.get("result"), action)
         except TrilogError as error:
             raise awaiting_repair(str(error)) from None
-    if (lazy := job._lazy_steps) is not None:
-        # Until now, middleware could still send messages.
-        lazy.scopes.complete()
-        if lazy.created is not None and (messages := lazy.created.outgoing.messages):
-            fields["messages"] = messages
-    attempt.end("done", fields, ended_error())
+    lazy = job._lazy_steps
+    # Until now, middleware could still send messages.
+    lazy.scopes.complete()
+    if lazy.created is not None and (messages := lazy.created.outgoing.messages):
+        fields["messages"] = messages
+    if attempt.end("done", fields, ended_error()) or not attempt.may_succeed_late:
+        return
+    # The cluster ignores the report for a job with a record, but cannot know of unstored steps.
+    if lazy.created is None or not lazy.created.names.called:
+        attempt.reporter.report_late_success(attempt, fields)
 
 
 def fail(attempt: Attempt, error: BaseException) -> None:

@@ -10,7 +10,7 @@ import os
 import pickle
 import struct
 from dataclasses import dataclass
-from typing import Literal
+from typing import Literal, TypedDict
 
 from .._attempt import Terms
 from .._attempt_log import Line
@@ -56,8 +56,7 @@ class Plan:
         return cls(bare, concurrency, bool(queue.hooks))
 
 
-@dataclass(frozen=True)
-class HardLimit:
+class HardLimit(TypedDict):
     """The queue's timeout, for a job whose process is replaced if the handler outlives it."""
 
     timeout_seconds: float
@@ -72,7 +71,7 @@ FromHandlers = (
     | tuple[Literal["refused"], str, str]
     | tuple[Literal["start"], int, str, HardLimit | None]
     | tuple[Literal["progress"], int, str, object]
-    # A workflow has stored a step or a cursor.
+    # A job has stored a step or a cursor.
     | tuple[Literal["restart"], int, str, HardLimit]
     # A run gives up its slot, or needs one again.
     | tuple[Literal["vacate"], int, str]
@@ -81,14 +80,18 @@ FromHandlers = (
     | tuple[Literal["line"], int, str, Line]
     # The route of the outcome, its fields, and the seconds for which the job has run.
     | tuple[Literal["end"], int, str, str | None, Fields, float]
-    # No code of a job with a hard limit runs any more.
+    # The fields of a success after the loss of the lease, and the cluster that had granted that.
+    | tuple[Literal["late"], int, str, Fields, str | None]
+    # A handler with a hard limit is still running at its timeout.
+    | tuple[Literal["overrun"], int, str]
+    # No code of a job with a hard limit runs any more. The outcome `done` implies that.
     | tuple[Literal["returned"], int, str]
     # The reason why the process takes no more jobs.
     | tuple[Literal["retire"], str]
     # The time at which open polls are to be abandoned.
     | tuple[Literal["stop"], float]
     # The supervisor's `Link` adds `closed` when the process has closed its end.
-    | tuple[Literal["finished", "pong", "logged", "closed"]]
+    | tuple[Literal["finished", "pong", "logged", "closed", "ask"]]
 )
 
 FromSupervisor = (
@@ -103,7 +106,11 @@ FromSupervisor = (
     | tuple[Literal["failed"], str, str]
     # The level, the text and the fields of a log record.
     | tuple[Literal["log"], int, str, Fields]
-    | tuple[Literal["ready", "retire", "drain", "ping"]]
+    # The time at which the supervisor has received SIGINT or SIGTERM. It precedes any `answer`.
+    | tuple[Literal["signalled"], float]
+    # Whether it suffices that any job can progress. Otherwise a new job must be able to start.
+    | tuple[Literal["ping"], bool]
+    | tuple[Literal["ready", "retire", "drain", "answer"]]
 )
 
 

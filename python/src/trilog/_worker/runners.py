@@ -6,11 +6,9 @@ import contextvars
 import inspect
 import itertools
 import queue
-import subprocess
 import threading
 from collections.abc import Callable
 
-from .. import _clock, _timers
 from .._async_transport import AsyncTransport
 from .._attempt import Attempt
 from .._errors import Release, awaiting_repair
@@ -18,8 +16,8 @@ from .._job import Job
 from .._logs import running_attempt
 from .._middleware import Middleware, enter_async_middleware, enter_middleware
 from .._steps.large_values import load_values
+from .._stop_failures import await_signals, await_signals_async
 from .._transport import Transport
-from .._verdicts import SIGNAL_SECONDS
 from .context import ApplicationContext
 from .dispatcher import Dispatcher
 from .outcomes import complete, fail, input_of
@@ -106,8 +104,8 @@ class ThreadRunner:
                 enter_middleware(stack, _middleware_of(attempt), job)
                 try:
                     result = job._call(self._handler)
-                except subprocess.CalledProcessError:
-                    _clock.sleep(SIGNAL_SECONDS)
+                except Exception as error:
+                    await_signals(attempt, error)
                     raise
             if inspect.iscoroutine(result):
                 result.close()
@@ -155,7 +153,7 @@ class TaskRunner:
     def _start(self, attempt: Attempt) -> None:
         task = self._context.copy().run(self._loop.create_task, self._begin(attempt))
         self._keep(task)
-        attempt.on_abort = lambda: self._call_in_loop(task.cancel)
+        attempt.on_abort = lambda: self._call_in_loop(lambda: attempt.cancel_task(task))
         task.add_done_callback(lambda _: self._after_task(attempt))
 
     def _after_task(self, attempt: Attempt) -> None:
@@ -182,8 +180,8 @@ class TaskRunner:
                 await enter_async_middleware(stack, _middleware_of(attempt), job)
                 try:
                     result = await job._call(self._handler)
-                except subprocess.CalledProcessError:
-                    await _timers.sleep(SIGNAL_SECONDS)
+                except Exception as error:
+                    await await_signals_async(attempt, error)
                     raise
             complete(attempt, job, result)
         except asyncio.CancelledError as error:

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from .._errors import invalid
 from .._logs import log_to_stderr
 from .options import WorkerOptions
+from .stop_signals import STOP_SIGNALS
 from .worker import Worker
 
 
@@ -28,7 +29,6 @@ def load_worker(loader: str, arguments: Sequence[str], options: WorkerOptions) -
         abort_when_cut_off=options.abort_when_cut_off,
     )
     graces = iter([options.grace])
-    # Service managers on Windows stop a program with Ctrl-Break.
-    for number in (signal.SIGINT, signal.SIGTERM, getattr(signal, "SIGBREAK", signal.SIGINT)):
+    for number in STOP_SIGNALS:
         signal.signal(number, lambda *_: worker.stop(next(graces, 0)))
     return worker

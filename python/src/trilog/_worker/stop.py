@@ -16,7 +16,7 @@ class Stop:
     def __init__(self) -> None:
         self.is_requested = False
         self.abort_at = math.inf
-        #: From this time on, a workflow starts no step, which the abort would probably cut off.
+        #: From this time on, a job starts no step, which the abort would probably cut off.
         self.drain_at = math.inf
         self.abandon_polls_at = math.inf
 

@@ -60,7 +60,12 @@ class Worker:
         abort_when_cut_off: bool = False,
     ) -> None:
         self._options = WorkerOptions(
-            concurrency, prefetch, grace_seconds_of(grace), name, abort_when_cut_off
+            concurrency,
+            prefetch,
+            grace_seconds_of(grace),
+            name,
+            abort_when_cut_off,
+            hard_timeout=False,
         )
         chosen = dict.fromkeys(queue for given in queues for queue in runnable_queues(given))
         self._host = Host([queue._definition for queue in chosen], self._options)
@@ -74,7 +79,8 @@ class Worker:
         if self._host.needs_event_loop:
             run_in_own_loop(self._run_in_own_loop())
         else:
-            self._run(None)
+            with self._host.signals.observing():
+                self._run(None)
 
     async def run_async(self) -> None:
         """Like `run`, with `async` handlers in this event loop. Cancelling it stops the worker.
@@ -91,7 +97,8 @@ class Worker:
     def stop(self, grace: Duration | None = None) -> None:
         """Begins to stop, and returns at once. Any thread and any signal handler may call it.
 
-        Jobs that are still running after `grace` return to their queue, and lose no attempt.
+        Jobs that are still running after `grace` return to their queue, and lose no attempt. Nor
+        does a job that fails after the process has received SIGINT or SIGTERM.
         """
         self._host.stop(self._host.grace_seconds if grace is None else seconds_of("grace", grace))
         with contextlib.suppress(RuntimeError):  # The application has closed the loop.
@@ -105,7 +112,8 @@ class Worker:
         assert task is not None
         joins.tasks[self._host] = task
         try:
-            await self._await_end(running)
+            with self._host.signals.observing():
+                await self._await_end(running)
         except asyncio.CancelledError:
             self.stop()
             await self._await_end(running)

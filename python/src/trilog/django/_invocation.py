@@ -55,7 +55,7 @@ async def _call_until_aborted(
 
     def cancel() -> None:
         with contextlib.suppress(RuntimeError):  # The task has ended, and its loop is closed.
-            loop.call_soon_threadsafe(running.cancel)
+            loop.call_soon_threadsafe(attempt.cancel_task, running)
 
     attempt.on_abort = cancel
     try:

@@ -12,7 +12,6 @@ from .._client import Client
 from .._job import Job
 from .._options import Duration
 from .._queue import Queue
-from .._workflow import HOUR_SECONDS
 from ._backlog import OutboxBacklog
 from ._connections import clean_connections
 from ._outages import DatabaseOutages
@@ -24,11 +23,8 @@ _NAMES = ("client", "middleware", "outbox", "queues", "retry", "safe_defaults", 
 _TIMEOUT_SECONDS = 5
 #: A partition remembers only 500,000 ids, and its group still finds a task by an expired one.
 _UNIQUE_FOR_SECONDS = 600
-_SAFE_SETTINGS = {
-    "timeout": HOUR_SECONDS,
-    "invalid_input_grace": HOUR_SECONDS,
-    "reset_omitted": True,
-}
+#: The settings of a backend whose option `safe_defaults` is False.
+_UNSAFE_SETTINGS = {"invalid_input_grace": 0, "reset_omitted": False}
 
 
 class Options:
@@ -44,7 +40,7 @@ class Options:
         self.outbox: str | None = self._given.get("outbox")
         self.unique_for: Duration = self._given.get("unique_for", _UNIQUE_FOR_SECONDS)
         self.queue_settings: Mapping[str, Mapping[str, Any]] = self._given.get("queues", {})
-        self.has_safe_defaults = self._given.get("safe_defaults", False)
+        self.has_safe_defaults = self._given.get("safe_defaults", True)
         if not isinstance(self.has_safe_defaults, bool):
             action = f"use option safe_defaults of backend {alias}"
             raise ImproperlyConfigured(f"Cannot {action}: it is neither True nor False")
@@ -63,7 +59,7 @@ class Options:
     def queue(self, name: str, handler: Callable[[Job[Any]], object]) -> Queue[Any, Any]:
         with self._lock:
             if name not in self._queues:
-                defaults = _SAFE_SETTINGS if self.has_safe_defaults else {}
+                defaults = {} if self.has_safe_defaults else _UNSAFE_SETTINGS
                 settings: dict[str, Any] = {**defaults, **self.queue_settings.get(name, {})}
                 queue = self._connect().queue(name, **settings)
                 queue.handler(handler)

@@ -12,10 +12,10 @@ from django.db import Error, InterfaceError, OperationalError, connections
 
 from .. import _clock
 from .._attempt import Attempt
+from .._causes import chain_of, members_of
 from .._errors import Release
 from .._job import Job
 from .._logs import escaped
-from .._verdicts import chain_of, members_of
 from ._connections import with_own_connection
 
 log = logging.getLogger("trilog")

@@ -25,7 +25,7 @@ class Policy:
     backoff_seconds: float | None = None
 
 
-#: The default policy with `safe_defaults`, under which a task outlasts a restart of its database.
+#: The default policy, under which a task outlasts a restart of its database.
 DATABASE_POLICY = Policy(5, (OperationalError, InterfaceError))
 
 
@@ -35,8 +35,8 @@ def retry(
     """Retries a task up to `times` times after the exceptions `on`. Write it beneath `@task`.
 
     `backoff` is the first delay, which then doubles. The default is the queue's backoff, and the
-    queue's `retries` are the ceiling. It replaces the backend's option `retry` for this task. With
-    `safe_defaults`, that option still governs the exceptions that `on` does not name.
+    queue's `retries` are the ceiling. The backend's option `retry` still governs the exceptions
+    that `on` does not name, unless `safe_defaults` is False.
     """
     policy = _checked_policy(times, on, backoff)
 

@@ -11,6 +11,7 @@ from .._errors import PermanentError, TrilogError
 from .._job import Job
 from .._json import as_json
 from .._options import Fields
+from .._stop_failures import await_signals
 from .._worker.options import default_name
 from ._api import base, normalize_json, signals
 from ._calls import NO_CALL, Call, ResultId, in_django_time, update
@@ -41,17 +42,19 @@ def run_task(backend: Any, queue: str, job: Job[Any]) -> Fields | None:
         # Another attempt would repeat the work, and return a value with the same defect.
         rules, job._attempt.retry_rules = job._attempt.retry_rules, []
         value = _normalized(returned)
-        stored = _stored(call, value) if job._attempt.terms["keeps_results"] else None
+        stored = _stored(call, value) if job._attempt.needs_result else None
         # Middleware can still fail, as when it commits the task's transaction.
         job._attempt.retry_rules = rules
     except BaseException as error:
+        if isinstance(error, Exception):
+            await_signals(job._attempt, error)
         if job.is_final_failure(error):
             path = f"{type(error).__module__}.{type(error).__qualname__}"
             text = "".join(traceback.format_exception(error))
             result.errors.append(base.TaskError(exception_class_path=path, traceback=text))
             _finish(backend, result, "FAILED")
         raise
-    if not job.aborted.is_set():
+    if job._attempt.aborted_at is None:
         update(result, _return_value=value)
         _finish(backend, result, "SUCCESSFUL")
     return stored

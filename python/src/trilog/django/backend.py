@@ -37,13 +37,15 @@ class TrilogBackend(BaseTaskBackend):
     arguments of `Client`, and `queues` has the `Settings` of each queue by name. `middleware` lists
     the import paths of functions for `Client.middleware`. `outbox` is the alias of the database in
     whose transactions tasks are added. `unique_for` is how long the id of a task is remembered,
-    which is 10 minutes by default. `retry` has the arguments of `@retry` for the tasks without
-    that decorator, and makes a timeout count as a `TimeoutError` for all tasks.
+    which is 10 minutes by default.
 
-    With `safe_defaults`, queues have `reset_omitted`, an hour of `timeout` and an hour of
-    `invalid_input_grace`, unless their settings say otherwise. The default of `retry` is then five
-    retries of database connection errors, and it also governs the exceptions that a task's
-    `@retry` does not name.
+    `retry` has the arguments of `@retry`, and governs the exceptions that a task's own `@retry`
+    does not name. Its default is five retries of database connection errors. A timeout counts as a
+    `TimeoutError`.
+
+    With `safe_defaults` set to False, `retry` has no default and applies only to the tasks without
+    `@retry`. Without `retry`, a timeout then has the queue's retries. The queues also have neither
+    `reset_omitted` nor an `invalid_input_grace`, unless their settings say otherwise.
     """
 
     supports_async_task = True

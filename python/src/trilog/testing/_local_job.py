@@ -16,6 +16,7 @@ from .._attempt import Attempt, Terms
 from .._attempt_log import Line
 from .._definition import Definition
 from .._errors import TrilogError, awaiting_repair, invalid
+from .._holds import is_entry_of_handler
 from .._json import convert, dumps
 from .._options import Fields
 from .._steps import step_key
@@ -23,7 +24,7 @@ from .._steps.failed_steps import step_error_of
 from .._steps.messages import SENT_HEADER
 from .._worker.wrappers import Handler
 from ._local_lifetime import LocalLifetime
-from ._local_run import LocalRun
+from ._local_run import LocalReporter, LocalRun
 from ._replay import OWN_CURSORS, Replay
 from ._run_records import JobRun, SentMessage, Wait
 
@@ -90,7 +91,7 @@ class Delivery(LocalRun):
         return {"value": copy.deepcopy(value), "attempt": owner.attempt}
 
 
-class LocalJob:
+class LocalJob(LocalReporter):
     def __init__(
         self, surroundings: Surroundings, queue: Definition, handler: Handler | None, job: Fields
     ) -> None:
@@ -145,7 +146,7 @@ class LocalJob:
                 self.send(fields.get("messages", []))
                 self._outcome = {"result": fields.get("result")}
                 self.run.state = "done"
-                if delivery.terms["keeps_results"]:
+                if delivery.needs_result:
                     action = "use the result of the job"
                     self.run.result = convert(self.queue.output, fields.get("result"), action)
                 return
@@ -171,7 +172,7 @@ class LocalJob:
 
     def _require_replayable(self) -> Iterator[LocalRun]:
         """A crash may precede any ending, so even a handler without waits must match its record."""
-        if self.lifetime.version:
+        if self.lifetime.version and any(map(is_entry_of_handler, self._ended.values())):
             replay = Replay(self.queue, self.handler, self._delivered())
             replay.give_steps(self.given_steps)
             yield replay
@@ -194,15 +195,6 @@ class LocalJob:
     def report(self, attempt: Attempt, route: str | None, fields: Fields) -> None:
         assert isinstance(attempt, Delivery)
         attempt.outcome = route, fields, attempt.failure
-
-    def is_stopping(self) -> bool:
-        return False
-
-    def is_draining(self) -> bool:
-        return False
-
-    def restart_timeout(self, attempt: Attempt) -> None:
-        """No time passes in such a run."""
 
     def report_progress(self, attempt: Attempt, value: object) -> None:
         self.run.progress.append(value)
@@ -236,7 +228,11 @@ class LocalJob:
         if sum(sizes[step] for step in steps) > _MAX_VALUES_BYTES:
             return f"the steps of a job have at most {_MAX_VALUES_BYTES:,} bytes"
         if self.lifetime.size + _size_in_record(sizes, steps) > _MAX_RECORD_BYTES:
-            return _record_limit_text(has_version=self.queue.version > 0)
+            return (
+                "the received signals, children's results, cursors and step names of a job have at "
+                f"most {_MAX_RECORD_BYTES:,} bytes together. Call job.restart (continue-as-new) "
+                "more often, or divide the work among child jobs"
+            )
         return None
 
     @property
@@ -247,15 +243,13 @@ class LocalJob:
 
     def _delivered(self) -> Fields:
         job = self.lifetime.delivered(self._job)
-        if not self.queue.settings.get("steps"):
-            return job
         return {**job, "steps": json.loads(json.dumps(list(self._ended.values())))}
 
     def _deliver(self) -> Delivery:
         settings = self.queue.settings
-        retries, has_steps = settings.get("retries", _DEFAULT_RETRIES), settings.get("steps")
+        retries = settings.get("retries", _DEFAULT_RETRIES)
         job = {**self._delivered(), "attempt": self.attempt, "last_attempt": self.attempt > retries}
-        keeps_results = has_steps or settings.get("keep_results_seconds") != 0
+        keeps_results = settings.get("keep_results_seconds") != 0
         terms: Terms = {"retries": retries, "keeps_results": keeps_results, "keeps_logs": True}
         return Delivery(self, job, terms)
 
@@ -309,11 +303,6 @@ class LocalJob:
         outcomes = []
         for index, message in enumerate(delivery.wait["children"]):
             queue = delivery.child_queues[message["topic"]]
-            if not queue.settings.get("steps"):
-                reason = (
-                    "it does not have steps. Declare it with client.workflow, or pass steps=True"
-                )
-                raise invalid(f"run a child in queue {queue.name}", reason)
             handler = self._surroundings.handlers.get(queue.name, queue.handler)
             key = step_key(f"{call_key}-{index}", "")
             job = {**message, "parent": parent, "idempotency_key": key}
@@ -335,17 +324,6 @@ def _held_error(message: str) -> TrilogError:
             "corrected code"
         ),
     )
-
-
-def _record_limit_text(*, has_version: bool) -> str:
-    advice = (
-        "Call job.restart (continue-as-new) more often, or divide the work among child jobs"
-        if has_version
-        else "Divide the work among child jobs, or call job.restart (continue-as-new) in a "
-        "workflow with a version"
-    )
-    subject = "the received signals, children's results, cursors and step names of a job"
-    return f"{subject} have at most {_MAX_RECORD_BYTES:,} bytes together. {advice}"
 
 
 def _size_in_record(sizes: Mapping[str, int], steps: set[str]) -> int:

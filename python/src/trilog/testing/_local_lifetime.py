@@ -29,9 +29,7 @@ class LocalLifetime:
         return len(self._state.encode()) + _size_of(self.unsent)
 
     def delivered(self, job: Fields) -> Fields:
-        """Returns the job as a worker with the workflow's version receives it now."""
-        if not self._queue.version:
-            return job
+        """Returns the job as a worker with the queue's version receives it now."""
         return {
             **job,
             "message": self._state or job["message"],

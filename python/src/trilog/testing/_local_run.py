@@ -18,6 +18,24 @@ from .._worker.runners import TaskRunner, ThreadRunner
 from .._worker.wrappers import Handler, awaitable_handler
 
 
+class LocalReporter:
+    """A run without a worker has neither a lease nor a timeout, and nothing stops it."""
+
+    def report_late_success(self, attempt: Attempt, fields: Fields) -> None:
+        raise AssertionError("a run without a lease has lost it")
+
+    def is_stopping(self) -> bool:
+        return False
+
+    is_draining = is_signalled = is_stopping
+
+    def ask_for_signals(self) -> None:
+        pass
+
+    def restart_timeout(self, attempt: Attempt) -> None:
+        pass
+
+
 class LocalRun(Attempt):
     has_cluster = False
 
@@ -32,7 +50,7 @@ class LocalRun(Attempt):
     def give_steps(self, names: frozenset[str]) -> None:
         self.given_steps = names
         for name in names:
-            self.match.uncalled.pop(name, None)
+            self.match.required.pop(name, None)
 
     def prepare_child(self, queue: Definition) -> Operation[None]:
         self.child_queues[queue.name] = queue

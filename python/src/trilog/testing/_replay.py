@@ -20,7 +20,7 @@ from .._logs import running_attempt
 from .._options import Fields
 from .._steps import deferred_failures, input_defaults
 from .._worker.wrappers import Handler
-from ._local_run import LocalRun
+from ._local_run import LocalReporter, LocalRun
 
 OWN_CURSORS = (input_defaults.CURSOR, deferred_failures.CURSOR)
 
@@ -48,7 +48,7 @@ class Replay(LocalRun):
             queue,
             client_middleware=[self._keep_job, *queue.client_middleware],
             hooks={},
-            invalid_input=InvalidInputGrace(),
+            invalid_input=InvalidInputGrace(0),
             advised=set(),
         )
         versioned = {**job["versioned"], "needs_version": True}
@@ -66,7 +66,8 @@ class Replay(LocalRun):
 
     def respond(self, route: str, fields: Fields) -> Fields:
         if _is_own_save(route, fields):
-            return {}
+            # Such a save would otherwise count as the write of the version.
+            return {"needs_version": True}
         if isinstance(self._view, Job):
             # Other branches may have stored results yet to receive.
             self._view._order.turn(sys.maxsize)
@@ -86,8 +87,8 @@ class Replay(LocalRun):
         elif self.failure is not None and not isinstance(self.failure, StepError | Retry):
             self.verdict = Verdict("throws", self.failure)
         # The `finally` blocks of the handler may call further steps from now on.
-        if self._view is not None and (lazy := self._view._lazy_steps) is not None:
-            steps = lazy.get()
+        if self._view is not None:
+            steps = self._view._lazy_steps.get()
             called, waived = steps.names_at_refusal or (steps.names.called, steps.waived)
             self.verdict = self.verdict._replace(
                 called=tuple(called),
@@ -96,7 +97,7 @@ class Replay(LocalRun):
             )
 
 
-class _Reporter:
+class _Reporter(LocalReporter):
     """Passes on the outcome of a replay, and discards everything else."""
 
     def report(self, attempt: Attempt, route: str | None, fields: Fields) -> None:
@@ -108,15 +109,6 @@ class _Reporter:
 
     def report_line(self, address: str, line: Line) -> None:
         pass
-
-    def restart_timeout(self, attempt: Attempt) -> None:
-        pass
-
-    def is_stopping(self) -> bool:
-        return False
-
-    def is_draining(self) -> bool:
-        return False
 
 
 def _is_own_save(route: str, fields: Fields) -> bool:

@@ -52,13 +52,10 @@ async def replay_jobs_async(
     workflow: BaseQueue[Any, Any], handler: Callable[[Any], Any] | None = None
 ) -> ReplayReport:
     """Like `replay_jobs`, with an `async` handler in this event loop."""
-    queue = workflow._definition if isinstance(workflow, BaseQueue) else None
-    if queue is None or not queue.version:
-        reason = (
-            "the first argument is no workflow with a version. Pass the workflow itself, and "
-            "declare it with version=1"
-        )
+    if not isinstance(workflow, BaseQueue):
+        reason = "the first argument is not a queue. Pass the queue object, not its name or handler"
         raise invalid("replay jobs", reason)
+    queue = workflow._definition
     if not callable(handler := handler or queue.handler):
         raise invalid("replay jobs", "the workflow has no handler. Declare one, or pass one")
     transport = AsyncTransport(queue.connection)
@@ -209,14 +206,14 @@ class _Replayer:
 
     def _advise_on_adoption(self, address: str, verdict: Verdict, uncalled: list[Fields]) -> None:
         """A job of version 0 is allowed what the same code is refused in every new job."""
-        refusal = "which a workflow with a version does not allow"
+        refusal = "which a new job may not do"
         if verdict.cursors_outside_steps:
             usage = f"uses cursor {verdict.cursors_outside_steps[0]!r} outside steps"
             line = f"Job {address} {usage}, {refusal}. Move its loop into one step"
             self.warnings.setdefault("cursor", line)
         elif uncalled:
             name, is_step = uncalled[0]["name"], uncalled[0]["kind"] == "step"
-            nesting = f". If the step is nested, {refusal}, make the outer one a plain function"
+            nesting = ". A new job may not nest steps, so make any outer step a plain function"
             line = (
                 f"Job {address} began before the workflow had a version, and would continue "
                 f"without calling {name!r}. If you have renamed it, keep the old name for this "

@@ -17,9 +17,9 @@ class ReplayedJob:
     #: What `job.version` would be.
     version: int
     #: `continues` means that the job would go on, wait or end. `held` means that the handler does
-    #: not match its record, for which a job of version 0 would lose attempts instead. `throws`
-    #: means that the handler or the check of the input has failed. `postponed` means that a higher
-    #: version has run the job, and `unreadable` that its input or its steps could not be read.
+    #: not match its record. `throws` means that the handler or the check of the input has failed.
+    #: `postponed` means that a higher version has run the job, and `unreadable` that its input or
+    #: its steps could not be read.
     outcome: Literal["continues", "held", "throws", "postponed", "unreadable"]
     #: The steps and waits that the handler has called, and that have no result yet.
     next_calls: list[str] = field(default_factory=list)

@@ -27,8 +27,8 @@ def run_job(
     No time passes: retries and sleeps end at once, and so does a timeout if none of the wait's
     signals is given. As on a server, the handler starts again after each wait.
 
-    The finished record of a job with a version is replayed once. If a worker would hold the job,
-    because its handler takes another path in a replay, the call raises `invalid_argument`.
+    The finished record of a job with steps or waits is replayed once. If a worker would hold the
+    job, because its handler takes another path in a replay, the call raises `invalid_argument`.
     """
     job = _job_of(queue, data, options)
     # As in a worker, all runs share one event loop, to which a pool of connections may be bound.
@@ -74,7 +74,7 @@ def _job_of(queue: BaseQueue[Any, Any], data: object, options: RunOptions) -> Lo
     highest = queue._definition.version
     version = fields.pop("version", highest)
     if type(version) is not int or not 0 <= version <= highest:
-        reason = f"it is not a whole number from 0 to the workflow's version, which is {highest}"
+        reason = f"it is not a whole number from 0 to the queue's version, which is {highest}"
         raise invalid("use option version", reason)
     surroundings = Surroundings(_stored_signals(signals), children, max_restarts)
     stored = {"step": fields.pop("steps", {}), "cursor": fields.pop("cursors", {})}

@@ -20,8 +20,8 @@ class RunOptions(TypedDict, total=False):
     #: The values of steps that count as stored, by name. Their functions do not run.
     steps: Mapping[str, object]
     #: The failures of steps that count as stored, by name. These steps raise a `StepError` with
-    #: the exception's name and message, and their functions do not run. With a version, its
-    #: `may_have_succeeded` is true, except for a `PermanentError`.
+    #: the exception's name and message, and their functions do not run. Its
+    #: `may_have_succeeded` is true, except for a `PermanentError` or a job of version 0.
     failures: Mapping[str, Exception]
     #: The values that `job.saved` returns until the handler saves others, by name.
     cursors: Mapping[str, object]
@@ -30,7 +30,7 @@ class RunOptions(TypedDict, total=False):
     signals: Iterable[Signal]
     #: Handlers that replace the declared ones for children, by the name of their queue.
     children: Mapping[str, Callable[[Any], Any]]
-    #: The version with which the job has begun, to test an old path. The default is the workflow's.
+    #: The version with which the job has begun, to test an old path. The default is the queue's.
     version: int
     #: The number of restarts after which the job stays `suspended`. The default is 100.
     max_restarts: int
@@ -97,7 +97,7 @@ class JobRun(Generic[Output]):
     children: list[JobRun[Any]] = field(default_factory=list)
     #: The lines of `job.log` and of a `JobLogHandler` that a history would have stored.
     logs: list[str] = field(default_factory=list)
-    #: The stored failures by the names of their steps. A workflow stores those that it has caught.
+    #: The stored failures by the names of their steps. A job stores those that it has caught.
     failures: dict[str, StepError] = field(default_factory=dict)
     #: The messages of `Step.send_at_end` that the job's end or cancellation has yet to send.
     end_messages: list[SentMessage] = field(default_factory=list)

@@ -45,7 +45,7 @@ class Command(BaseCommand):
 def _set_up(queue: Definition) -> Operation[tuple[bool, list[str]]]:
     existed = yield from queue.has_own_group()
     yield from queue.create_topics()
-    notices = yield from queue.apply_settings("setup")
+    notices = yield from queue.apply_settings()
     if existed:
         yield from _check_schedules(queue)
     return existed, notices
