@@ -1,9 +1,9 @@
 /** These tests follow outcomes that outlast a lease, the coordinator's memory or a client, on virtual time. */
 
 import { assertEquals } from "@std/assert";
-import { PermanentError } from "../../lib/client/mod.ts";
+import { DEFAULT_LIMITS } from "../../lib/base/server_limits.ts";
 import { COORDINATOR_TOPIC, workMethod } from "../../lib/protocol/mod.ts";
-import { failure, schema, smallScenario } from "../coordinator/jobs/results/scenario.ts";
+import { failure, scenario, schema, smallScenario } from "../coordinator/jobs/results/scenario.ts";
 import { messagesIn } from "../coordinator/workflows/observations.ts";
 
 /** Passes each `work` request of a client to `change`, which returns the one to send. */
@@ -63,26 +63,32 @@ for (const [reason, [options, handler]] of Object.entries(UNFINISHED)) {
 }
 
 Deno.test("a result that the coordinator has forgotten is read from the history", () =>
-  smallScenario(async ({ client, wait }) => {
-    const queue = client.queue("q", { keepResultsMs: 60_000, keepDeadMs: 1_000 });
-    const bare = client.queue("bare", { keepResultsMs: 60_000, history: false });
-    const handler = ({ data }) => data ?? Promise.reject(new PermanentError("no page"));
-    const workers = [queue, bare].map((one) => one.process(handler, { onError() {} }));
-    const [done, dead, lost] = [await queue.add("page"), await queue.add(null), await bare.add(1)];
-    await wait(5_000);
-    await Promise.all(workers.map((worker) => worker.stop()));
-    await wait(150_000);
-    for (const { address } of [done, dead]) {
-      assertEquals((await client.jobs("q").statusReader(address).read()).job.state, "forgotten");
-    }
-    assertEquals(await done.result(), "page");
-    assertEquals(await queue.job(done.address).result({ timeoutMs: 0 }), "page");
-    const { state, result, attempts } = await done.status();
-    assertEquals([state, result, attempts], ["done", "page", 1]);
-    assertEquals((await Array.fromAsync(done.watch())).map(({ state }) => state), ["done"]);
-    await failure(dead.result(), "job_failed", "no page");
-    await failure(lost.result(), "forgotten");
-  }));
+  scenario(
+    async ({ client, wait }) => {
+      const [queue, bare] = [client.queue("q"), client.queue("bare", { history: false })];
+      const workers = [queue, bare].map((one) => one.process(({ data }) => data));
+      const [done, lost] = [await queue.add("page"), await bare.add(1)];
+      const cancelled = await queue.add(null, { delayMs: 60_000 });
+      await queue.cancel(cancelled.address);
+      for (let left = 10; left > 0; left -= 1) {
+        await wait(1_000);
+        for (const one of [queue, bare]) await one.add("x".repeat(400));
+      }
+      await Promise.all(workers.map((worker) => worker.stop()));
+      for (const { address } of [done, cancelled]) {
+        assertEquals((await client.jobs("q").statusReader(address).read()).job.state, "forgotten");
+      }
+      assertEquals(await done.result(), "page");
+      assertEquals(await queue.job(done.address).result({ timeoutMs: 0 }), "page");
+      const { state, result, attempts } = await done.status();
+      assertEquals([state, result, attempts], ["done", "page", 1]);
+      assertEquals((await Array.fromAsync(done.watch())).map(({ state }) => state), ["done"]);
+      await failure(cancelled.result(), "job_failed", "it was cancelled");
+      await failure(lost.result(), "forgotten");
+    },
+    undefined,
+    { managers: 1, brokers: 1, limits: { ...DEFAULT_LIMITS, resultsBytes: 2_000 } },
+  ));
 
 Deno.test("a queue that keeps no results sends only the values of children", () =>
   smallScenario(async ({ client, wait }) => {

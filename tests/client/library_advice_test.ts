@@ -17,6 +17,7 @@ const OTHER_TEXTS = [
   "lib/client/jobs/group_configuration.ts: --retention-time",
   "lib/protocol/jobs/job_address.ts: --id",
   "lib/client/queues/queue_setup.ts: --only",
+  "lib/client/queues/queue_setup.ts: --partitions",
   "lib/client/queues/queue_setup.ts: --until-done",
   "lib/client/queues/worker_needs.ts: --partitions",
   "lib/client/queues/worker_needs.ts: --until-done",

@@ -128,7 +128,7 @@ export function failingCalls({ client, options, queue, event, subscription }) {
 
 /** Returns the calls of objects that were at work when the outage began. They may also resolve. */
 export async function interruptedCalls({ client, queue }) {
-  const steps = client.queue("steps", { steps: true });
+  const steps = client.queue("steps");
   const running = async (source = steps) => {
     const { promise, resolve } = Promise.withResolvers();
     await source.add(1);
@@ -165,7 +165,7 @@ export async function interruptedCalls({ client, queue }) {
   const nothing = () => {};
   const rows = [
     ["QueueJob.step", WAITS, running, ({ job }) => job.step("a", () => 1)],
-    ["QueueJob.save", WAITS, running, ({ job }) => job.save("a", 1)],
+    ["QueueJob.save", WAITS, running, ({ job }) => job.step("b", () => job.save("a", 1))],
     ["QueueJob.sleep", WAITS, running, ({ job }) => job.sleep("a", 1)],
     ["QueueJob.sleepUntil", WAITS, running, ({ job }) => job.sleepUntil("a", new Date(4e12))],
     ["QueueJob.waitFor", WAITS, running, ({ job }) => job.waitFor("a")],

@@ -26,10 +26,8 @@ Deno.test("a handler or a step that stops its worker finishes its job, as does i
       await wait(1_000);
       await stopped;
     };
-    const cases = [inHandler, inAll, inRace, nested, later]
-      .flatMap((call) => [["queue", call], ["workflow", call]]).concat([["workflow", inStep]]);
-    for (const [at, [kind, call]] of cases.entries()) {
-      const queue = client[kind](`q${at}`);
+    for (const [at, call] of [inHandler, inAll, inRace, nested, later, inStep].entries()) {
+      const queue = client.queue(`q${at}`);
       const jobs = [await queue.add("slow"), await queue.add("stop")];
       const worker = queue.process(async (job) => {
         await wait(job.data === "slow" ? 500 : 100);
@@ -42,19 +40,17 @@ Deno.test("a handler or a step that stops its worker finishes its job, as does i
 
 Deno.test("a stop that a handler begins without awaiting it resolves only after the job", () =>
   smallScenario(async ({ client, wait }) => {
-    for (const kind of ["queue", "workflow"]) {
-      const [queue, result] = [client[kind](kind), Promise.withResolvers()];
-      const job = await queue.add(null);
-      const shutDown = async () => {
-        await worker.stop();
-        result.resolve((await job.status()).state);
-      };
-      const worker = queue.process(async () => {
-        void shutDown();
-        await wait(5_000);
-      }, { stopOnSignal: false });
-      assertEquals([kind, await result.promise], [kind, "done"]);
-    }
+    const [queue, result] = [client.queue("q"), Promise.withResolvers()];
+    const job = await queue.add(null);
+    const shutDown = async () => {
+      await worker.stop();
+      result.resolve((await job.status()).state);
+    };
+    const worker = queue.process(async () => {
+      void shutDown();
+      await wait(5_000);
+    }, { stopOnSignal: false });
+    assertEquals(await result.promise, "done");
   }));
 
 Deno.test("onError and onDead can stop their worker", () =>
@@ -143,44 +139,40 @@ Deno.test("a relay's query and its onError can stop it", () =>
 
 Deno.test("handlers that share one shutdown, which also closes the client, finish their jobs", () =>
   smallScenario(async ({ client, wait }) => {
-    for (const kind of ["queue", "workflow"]) {
-      const own = client.duplicate(null);
-      const jobs = [await client[kind](kind).add(100), await client[kind](kind).add(110)];
-      const shutDown = async () => {
-        await worker.stop();
-        own.close();
-      };
-      let shutdown = null;
-      const worker = own[kind](kind).process(async ({ data }) => {
-        await wait(data);
-        await (shutdown ??= shutDown());
-        await wait(1_000);
-      }, { concurrency: 2, stopOnSignal: false });
-      await worker.finished;
-      for (const job of jobs) assertEquals([kind, (await job.status()).state], [kind, "done"]);
-      assertEquals(own.isClosed, true);
-    }
+    const own = client.duplicate(null);
+    const jobs = [await client.queue("q").add(100), await client.queue("q").add(110)];
+    const shutDown = async () => {
+      await worker.stop();
+      own.close();
+    };
+    let shutdown = null;
+    const worker = own.queue("q").process(async ({ data }) => {
+      await wait(data);
+      await (shutdown ??= shutDown());
+      await wait(1_000);
+    }, { concurrency: 2, stopOnSignal: false });
+    await worker.finished;
+    for (const job of jobs) assertEquals([(await job.status()).state], ["done"]);
+    assertEquals(own.isClosed, true);
   }));
 
-Deno.test("a client that is closed before its worker has stopped names the job that may run again", () =>
+Deno.test("a client that is closed while its worker is not stopping names the job that may run again", () =>
   smallScenario(async ({ client, printed, wait }) => {
-    for (const kind of ["queue", "workflow"]) {
-      for (const stops of [true, false]) {
-        for (const remainingMs of [0, 10, 20_000]) {
-          const [own, name] = [client.duplicate(null), `${kind}-${stops}-${remainingMs}`];
-          await client[kind](name).add(null);
-          const worker = own[kind](name).process(async () => {
-            if (stops) void worker.stop();
-            own.close();
-            if (remainingMs > 0) await wait(remainingMs);
-          }, { stopOnSignal: false });
-          await worker.finished;
-          await wait(100);
-          const named = printed.splice(0).map((line) =>
-            /outcome of job (\S+): its client/.exec(line)?.[1]
-          );
-          assertEquals(named, [`${name}/0/0`]);
-        }
+    for (const stops of [true, false]) {
+      for (const remainingMs of [0, 10, 20_000]) {
+        const [own, name] = [client.duplicate(null), `q-${stops}-${remainingMs}`];
+        await client.queue(name).add(null);
+        const worker = own.queue(name).process(async () => {
+          if (stops) void worker.stop();
+          own.close();
+          if (remainingMs > 0) await wait(remainingMs);
+        }, { stopOnSignal: false });
+        await worker.finished;
+        await wait(100);
+        const named = printed.splice(0).map((line) =>
+          /outcome of job (\S+): its client/.exec(line)?.[1]
+        );
+        assertEquals(named, stops ? [] : [`${name}/0/0`]);
       }
     }
   }));

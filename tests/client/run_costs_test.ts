@@ -21,10 +21,10 @@ function newJob(clock: TurnClock, onReport = (_report) => {}): Job {
   return new Job(MESSAGE, { group: "q", retries: 3 }, report, () => {}, logs);
 }
 
-/** Returns a function that runs one job of a workflow with a version, whose steps are stored at once. */
-function workflowOf(handler, warn = (_line) => {}): () => Promise<void> {
+/** Returns a function that runs one job whose steps are stored at once. */
+function queueOf(handler, warn = (_line) => {}): () => Promise<void> {
   const clock = new TurnClock();
-  const run = runnerOf({ workflow: true }, handler);
+  const run = runnerOf({}, handler);
   const store = ({ value }) => Promise.resolve({ status: "stored", value });
   return async () => {
     const job = newJob(clock);
@@ -55,7 +55,7 @@ async function costOf(work: () => Promise<void>) {
 }
 
 function costOfSteps(count: number) {
-  return costOf(workflowOf(async (job) => {
+  return costOf(queueOf(async (job) => {
     for (let at = 0; at < count; at += 1) await job.step(`step ${at}`, () => at);
   }));
 }
@@ -78,7 +78,7 @@ Deno.test("a job that has ended without a state treats late calls like any job t
   for (const hasStep of [false, true]) {
     const warnings: string[] = [];
     let late;
-    await workflowOf(async (job) => {
+    await queueOf(async (job) => {
       if (hasStep) await job.step("first", () => 1);
       late = job;
     }, (line) => warnings.push(line))();
@@ -139,4 +139,18 @@ Deno.test("a worker without running jobs keeps no timer for their timeouts", () 
   running.remove(job);
   job.timeout.restart();
   assertEquals(timers, 0);
+});
+
+Deno.test("the jobs of a backlog that run one after the other share that timer too", () => {
+  const clock = new TurnClock();
+  const timers = { started: 0, cancelled: 0 };
+  const after = () => (timers.started += 1, { cancel: () => timers.cancelled += 1 });
+  const running = new RunningJobs({ after, monotonicMs: clock.monotonicMs });
+  for (const job of Array.from({ length: 100 }, () => newJob(clock))) {
+    running.add(job, job, 1_000);
+    running.remove(job, true);
+  }
+  assertEquals(timers, { started: 1, cancelled: 0 });
+  running.rest();
+  assertEquals(timers, { started: 1, cancelled: 1 });
 });

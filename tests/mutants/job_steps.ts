@@ -80,15 +80,15 @@ export const jobStepMutants: readonly Mutant[] = [
   {
     name: "failed-step-may-be-skipped",
     file: "lib/client/workflows/run_state.ts",
-    find: "!this.isWorkflow || !this.uncalled.holdsCallsBack",
+    find: "!this.uncalled.holdsCallsBack",
     put: "true",
     breaks: "After a rollback that removes its failed step, a refunded order is shipped.",
-    ...killedBy("generated", "a sample of generated workflows"),
+    ...killedBy("generated", "a sample of generated handlers"),
   },
   {
     name: "open-wait-may-be-skipped",
     file: "lib/client/workflows/uncalled_steps.ts",
-    find: "...host.versioned!.openWaits",
+    find: ", ...openWaits",
     put: "",
     breaks: "A step that a release has added before a wait runs for every job in that wait.",
     ...RELEASES,

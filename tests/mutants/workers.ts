@@ -8,7 +8,7 @@ export const workerMutants: readonly Mutant[] = [
   {
     name: "aborted-handler-finishes-its-job",
     file: "lib/client/workers/job.ts",
-    find: "this.controller?.signal.aborted ? this.release() : this.complete(result)",
+    find: "this.mayHaveStoppedEarly ? this.release() : this.complete(result)",
     put: "this.complete(result)",
     breaks: "A handler that returns early because its lease was lost finishes the job.",
     killers: [HANDLERS],

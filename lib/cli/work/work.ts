@@ -12,7 +12,6 @@ import type { Client } from "../../client/client.ts";
 import type { JobGroupOptions } from "../../client/jobs/job_types.ts";
 import { kubernetesGraceMs } from "../../client/workers/grace_period.ts";
 import type { Job } from "../../client/workers/job.ts";
-import { IGNORES_STEPS } from "../../client/workers/stepless_requests.ts";
 import type { WorkOptions } from "../../client/workers/work_options.ts";
 import type { Worker } from "../../client/workers/worker.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
@@ -227,10 +226,10 @@ export async function runWorker(
   return signal.aborted ? 130 : 0;
 }
 
-function workOptions(flags: WorkFlags): WorkOptions & { readonly [IGNORES_STEPS]: true } {
+function workOptions(flags: WorkFlags): WorkOptions {
   const { group, abortWhenCutOff } = flags;
   const own = { group, name: "trilog-work", prefetch: 0, abortWhenCutOff };
-  return { ...own, ...groupSettingsOf(flags), [IGNORES_STEPS]: true };
+  return { ...own, ...groupSettingsOf(flags) };
 }
 
 function groupSettingsOf(

@@ -1,13 +1,9 @@
-/** A worker that cannot replay steps tells its coordinator, which then keeps begun jobs from it. */
+/**
+ * Only the worker of a queue can replay steps. Any other tells its coordinator, which then keeps begun
+ * jobs from it.
+ */
 
 import { toTrilogError } from "../../base/errors.ts";
-
-/**
- * The option of such a worker. It is a symbol because only `trilog work` may set it.
- *
- * @internal
- */
-export const IGNORES_STEPS: unique symbol = Symbol("ignoresSteps");
 
 /**
  * A coordinator of 0.10.0 refuses such a worker in a group with steps, so the request is then repeated

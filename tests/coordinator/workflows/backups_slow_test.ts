@@ -25,7 +25,7 @@ Deno.test("a restore keeps a stored failure, and the backup of an earlier releas
   await world.cluster.run(3_000);
   await world.settle(before.worker.stop());
   const parts = partsOf(leaderOf(world, "orders").machine).toArray();
-  assertEquals(parts.at(-1).value, "PermanentError: no carrier");
+  assertEquals(parts.filter(({ value }) => value === "PermanentError: no carrier").length, 1);
   const restored = await World.restored(await world.backUp());
   const after = shop(restored);
   const order = after.orders.job({ id: "a" });

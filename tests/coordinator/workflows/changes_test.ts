@@ -9,6 +9,7 @@ import { MAX_FINISHED_SIGNALS } from "../../../lib/coordinator/workflows/record_
 import { COORDINATOR_TOPIC } from "../../../lib/protocol/mod.ts";
 import { failure, scenario, schema } from "../jobs/results/scenario.ts";
 import { untilState } from "./observations.ts";
+import { addWithoutVersion } from "./earlier_release.ts";
 
 const QUIET = { onError() {} };
 
@@ -186,10 +187,11 @@ Deno.test("a signal that a deployment has added to a wait wakes a job that is al
 Deno.test("a save that arrives again after a later one does not move the cursor back", () =>
   scenario(async ({ client }) => {
     const queue = client.queue("q", { steps: true });
+    const [added] = await addWithoutVersion(client, queue, [0]);
     const send = client.partitionRequest.bind(client);
     let first;
     client.partitionRequest = (...request) => {
-      if (request[2].name === "groups.store_steps") first ??= request;
+      if (request[3].steps?.[0].kind === "cursor") first ??= request;
       return send(...request);
     };
     const worker = queue.process(async (job) => {
@@ -201,7 +203,7 @@ Deno.test("a save that arrives again after a later one does not move the cursor 
       await send(...first);
       await job.sleep(`after ${page}`, 100);
     });
-    assertEquals(await (await queue.add(0)).result(), "kept");
+    assertEquals(await added.result(), "kept");
     await worker.stop();
   }));
 

@@ -123,7 +123,8 @@ Deno.test("a child under a key must not have a key in an ordered group", () =>
     const queue = client.queue("q", { steps: true, ordered: true, retries: 0 });
     const worker = queue.process(async (job) => {
       const options = job.data === 0 ? {} : { key: "k" };
-      return (await job.children("below", [queue.child(job.data + 1, options)]))[0].error;
+      const below = [queue.child(job.data + 1, options)];
+      return (await job.children("below", below, { repairable: false }))[0].error;
     }, QUIET);
     assertMatch(await (await queue.add(0, { key: "k" })).result(), /keeps its key while it waits/);
     await worker.stop();

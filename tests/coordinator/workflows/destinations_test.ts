@@ -9,7 +9,8 @@ import { schema, smallScenario } from "../jobs/results/scenario.ts";
 const WAYS = [
   (job, topic, value) => job.send(topic, value),
   (job, topic, value) => job.step("send", ({ send }) => send(topic, value)),
-  (job, topic, value) => job.save("page", 1, { messages: [{ topic, value }] }),
+  (job, topic, value) =>
+    job.step("save", () => job.save("page", 1, { messages: [{ topic, value }] })),
 ];
 
 Deno.test("a job creates its queues and events, also after a deletion, and they get its values", () =>
@@ -46,8 +47,13 @@ Deno.test("nothing is stored with an invalid input or destination", async () => 
     const sent = { topic: "mail", key: null, value: "42", headers: {} };
     assertEquals((await run(mail, "42")).messages, [sent]);
     for (const topic of [mail, paid, paid.subscription("receipt"), null]) {
-      const { state, steps, messages, errors: [{ code }] } = await run(topic, 42);
-      assertEquals([state, steps, messages, code], ["dead", {}, [], "invalid_argument"]);
+      const { state, steps, messages, errors: [error] } = await run(topic, 42);
+      assertEquals([state, steps, messages, (error.cause ?? error).code], [
+        "dead",
+        {},
+        [],
+        "invalid_argument",
+      ]);
     }
   }
 });

@@ -1,10 +1,22 @@
-/** These functions leave jobs as the workers of release 0.10.0 do, by sending the same requests. */
+/** These functions leave queues and jobs as the workers of release 0.10.0 do, by sending the same requests. */
 
 import { callCoordinatorOf } from "../../../lib/client/connection/coordinators.ts";
+import { settingsRequestOf } from "../../../lib/client/jobs/job_group_options.ts";
 import { DEFAULTS_CURSOR } from "../../../lib/client/queues/input_defaults.ts";
 import { requestOf } from "../../../lib/client/workflows/step_requests.ts";
 import { WORKFLOW_VERSION } from "../../../lib/client/workers/work_options.ts";
-import { storeStepsMethod } from "../../../lib/protocol/mod.ts";
+import { configureWorkMethod, storeStepsMethod } from "../../../lib/protocol/mod.ts";
+
+/** Stores exactly the given settings, without the defaults that this release gives a queue. */
+export async function storeSettings(client, group: string, settings): Promise<void> {
+  const fields = settingsRequestOf(group, { ...settings, topics: [group] });
+  const request = { group, ...fields, ifMissing: false, defaultKeepResultsMs: 3_600_000 };
+  await callCoordinatorOf(client, group, configureWorkMethod, request, 15_000);
+}
+
+export function switchStepsOff(client, group: string): Promise<void> {
+  return storeSettings(client, group, { steps: false });
+}
 
 /**
  * Takes the next `count` jobs of a queue, and stores the entries that `entriesOf` returns for each.

@@ -132,7 +132,8 @@ Deno.test("a retry frees a job whose wait a deployment has removed, and ends no 
     };
     let isRemoved = false;
     const worker = queue.process(async (job) => {
-      if (!isRemoved) await waits[job.data](job);
+      if (isRemoved) job.waive("old");
+      else await waits[job.data](job);
       await job.sleep("new", 3_000);
     });
     const jobs = await queue.addMany(Object.keys(waits).map((data) => ({ data })));

@@ -11,9 +11,11 @@ import { alterTopicMethod, deliverNoticesMethod } from "../../../lib/protocol/mo
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 import { failure, scenario } from "../jobs/results/scenario.ts";
 import { messagesIn, untilState } from "./observations.ts";
+import { switchStepsOff } from "./earlier_release.ts";
 
 const QUIET = { onError() {} };
 const DAY_MS = 86_400_000;
+const UNVERSIONED = { version: 0, restarts: 0, needsVersion: false, openWaits: [] };
 
 for (const stored of ["steps", "results"]) {
   Deno.test(`large ${stored} wait for space on a full disk, while other jobs still finish`, async () => {
@@ -100,7 +102,8 @@ Deno.test("a late cancellation for a deleted topic does not affect the jobs of i
       parts.process(() => wait(100)),
     ];
     assertEquals(await (await parents.add(1)).result({ timeoutMs: 5_000 }), "done");
-    await parts.configure({ steps: false });
+    // That is refused while the group has any record.
+    await switchStepsOff(client, "parts");
     await Promise.all(workers.map((worker) => worker.stop()));
   }));
 
@@ -113,6 +116,7 @@ Deno.test("a cancellation reaches a child in a partition that its group does not
     const children = [..."abcdefgh"].map((key) => parts.child(0, { key }));
     const worker = parents.process((job) => job.children("all", children));
     await worker.ready;
+    await client.alterTopic("parts", { holdIds: false });
     const unchanged = { requestId: "grow", retentionBytes: null, retentionMs: null };
     const request = { ...unchanged, name: "parts", partitions: 4 };
     await client.managers.request(alterTopicMethod, request, 5_000);
@@ -140,19 +144,18 @@ Deno.test("the last of several saves of a cursor wins, even if an earlier one is
     endReason: null,
     ownLog: { beginReplay() {}, endReplay() {}, recordStoredCursor() {} },
   };
-  const steps = new JobSteps({ store, clock: systemClock, job }, "[]");
+  const steps = new JobSteps({ store, clock: systemClock, job, versioned: UNVERSIONED }, "[]");
   await Promise.all([steps.save("at", 1), steps.save("at", 2)]);
   assertEquals([stored, steps.saved("at")], [["1", "2"], 2]);
 });
 
 Deno.test("a loop that catches the errors of an ended attempt does not block the event loop", async () => {
   const job = { endReason: new Error("cancelled"), ownLog: { beginReplay() {}, endReplay() {} } };
-  const steps = new JobSteps({ clock: systemClock, job }, "[]");
-  for (const call of [() => steps.step("tool", () => 1), () => steps.save("at", 1)]) {
-    let hasTurned = false;
-    systemClock.nextTurn(() => hasTurned = true);
-    assertEquals([await call().catch((error) => error), hasTurned], [job.endReason, true]);
-  }
+  const steps = new JobSteps({ clock: systemClock, job, versioned: UNVERSIONED }, "[]");
+  let hasTurned = false;
+  systemClock.nextTurn(() => hasTurned = true);
+  const error = await steps.save("at", 1).catch((error) => error);
+  assertEquals([error, hasTurned], [job.endReason, true]);
 });
 
 Deno.test("a job whose worker crashed has an outcome, reaches its parent and has a dead letter", () =>
@@ -161,7 +164,7 @@ Deno.test("a job whose worker crashed has an outcome, reaches its parent and has
     const settings = { steps: true, ...limits };
     const parents = client.queue("parents", { steps: true });
     const worker = parents.process((job) =>
-      job.children("all", [client.queue("parts", settings).child(0)])
+      job.children("all", [client.queue("parts", settings).child(0)], { repairable: false })
     );
     const program = world.newProgram();
     program.client.queue("parts", settings).process(() => {

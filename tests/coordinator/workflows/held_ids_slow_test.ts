@@ -1,4 +1,4 @@
-/** These tests check that the id of a workflow's job lasts until the job and its reruns have finished. */
+/** These tests check that the id of a job lasts until the job and its reruns have finished. */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { sleep } from "../../../lib/base/time/clock.ts";
@@ -15,7 +15,6 @@ const LIFETIME_MS = 10_000;
 async function hooks(client, options = {}) {
   const queue = client.queue("hooks", { steps: true, retries: 0, history: true, ...options });
   await queue.counts();
-  await client.jobs("hooks").configure({ workflow: true });
   const worker = queue.process(async (job) => {
     if (job.data !== "ok" && !job.id.includes("~rerun-")) throw new Error("bad release");
     await job.waitFor("go");
@@ -120,13 +119,13 @@ for (const isCreatedSo of [true, false]) {
       await client.createTopic("hooks", { partitions: 1, holdIds: isCreatedSo });
       await client.createTopic("plain", { partitions: 1 });
       await client.alterTopic("hooks", { holdIds: true });
-      const queues = [client.queue("hooks"), client.queue("plain")];
       const areNew = (id) =>
         Promise.all(
-          queues.map(async (one) =>
-            !(await one.add(1, { id, uniqueForMs: LIFETIME_MS })).duplicate
+          ["hooks", "plain"].map(async (topic) =>
+            !(await client.enqueue(topic, 1, { id, uniqueForMs: LIFETIME_MS })).duplicate
           ),
         );
+      await client.queue("hooks").counts();
       await areNew("a");
       await wait(1_000);
       manager.stop("kill");

@@ -40,7 +40,7 @@ Deno.test("a nested failure reaches the root, and only a new name creates a dead
     const worker = queue.process(async (job) => {
       if (job.data === "leaf") return assert(!isBroken, "the leaf broke");
       const below = () => [queue.child(job.data === "root" ? "middle" : "leaf")];
-      const [first] = await job.children("first", below());
+      const [first] = await job.children("first", below(), { repairable: false });
       if (job.data === "middle" && first.state !== "done") throw new PermanentError(first.error);
       if (job.data === "middle") return;
       await job.waitFor("repaired");
@@ -65,7 +65,9 @@ Deno.test("a parent resumes after one child has timed out and another has killed
     await fatal.counts();
     for (const _ of [1, 2]) killableWorker(world, "fatal", (_, die) => die());
     const workers = [
-      parents.process((job) => job.children("all", [slow.child(1), fatal.child(1)])),
+      parents.process((job) =>
+        job.children("all", [slow.child(1), fatal.child(1)], { repairable: false })
+      ),
       slow.process(() => wait(2_000), { ...QUIET, concurrency: 2 }),
     ];
     const ended = await (await parents.add(1)).result();
@@ -141,18 +143,18 @@ Deno.test("parallel branches run each step once, even if one branch waits", () =
   }));
 
 // inngest/inngest 370
-Deno.test("a step whose error was caught runs again after a wait, unless it returns the error", () =>
+Deno.test("a step whose error was caught does not run again after a wait", () =>
   scenario(async ({ client }) => {
     const queue = client.queue("q", { steps: true });
     const runs = [];
     const worker = queue.process(async (job) => {
       const fail = (name) => Promise.reject(runs.push(name));
-      await job.step("outside", () => fail("outside")).catch(() => {});
+      await job.step("outside", () => fail("outside"), { retries: 0 }).catch(() => {});
       await job.step("inside", () => fail("inside").catch(() => "declined"));
       await job.sleep("pause", 100);
     });
     await (await queue.add(1)).result();
-    assertEquals(runs, ["outside", "inside", "outside"]);
+    assertEquals(runs, ["outside", "inside"]);
     await worker.stop();
   }));
 
@@ -167,6 +169,7 @@ Deno.test("a wait keeps its deadline and its signal when a deployment puts anoth
     await untilState(jobs[1], "ready");
     await jobs[1].signal("answer", 7);
     const worker = queue.process(async (job) => {
+      job.waive("answer");
       await job.sleep("inserted", 10);
       return await job.waitFor("answer", { timeoutMs: 1_000_000 });
     });
@@ -192,8 +195,8 @@ Deno.test("of two workers that run one job, the stale one cannot consume its sig
     await job.signal("go", 7);
     assertEquals(answers.length, 0);
     const result = await job.result();
-    assertEquals(answers, ["deadline_exceeded", { name: "go", value: 7 }]);
-    assertEquals(result, answers[1]);
+    assertEquals(answers, [{ name: "go", value: 7 }]);
+    assertEquals([result, (await job.status()).attempts], [answers[0], 2]);
     await worker.stop();
   }));
 

@@ -9,6 +9,9 @@ import { allJobReports } from "../../../lib/monitor/explain/reports/job_reports.
 import { PermanentError } from "../../../lib/client/mod.ts";
 import { failure } from "../jobs/results/scenario.ts";
 import { releaseScenario } from "./releases.ts";
+import { MismatchError } from "../../../lib/client/workers/job_errors.ts";
+import { WORKFLOW_VERSION } from "../../../lib/client/workers/work_options.ts";
+import { addWithoutVersion } from "./earlier_release.ts";
 
 async function findingsOf(client) {
   const [status] = await readStatus(client.managers.request.bind(client.managers));
@@ -26,7 +29,6 @@ const shipping = (job) => job.step("ship", () => {});
 for (
   const [kind, code, before, after, reason] of [
     ["held", "jobs_held", 1, 2, /step .?pay.*job\.waive\("pay"\)/],
-    ["stopped", "jobs_stopped", undefined, undefined, /step .?pay.*Restore the call/],
     ["postponed", "jobs_need_higher_version", 2, 1, /Start a worker with version 2/],
   ]
 ) {
@@ -58,6 +60,23 @@ for (
       assertEquals((await findingsOf(client)).filter((one) => one.code === code), []);
     }, { retries: 100, backoffMs: 20_000, longestBackoffMs: 20_000 }));
 }
+
+Deno.test("they also agree on a job that a worker of release 0.10.0 has stopped", () =>
+  releaseScenario(async ({ client, orders, deploy, reaches, versions, wait }) => {
+    const [job] = await addWithoutVersion(client, orders, [1]);
+    const worker = client.work("orders", { group: "orders", [WORKFLOW_VERSION]: 1 });
+    await (await worker.next()).retry({ error: new MismatchError("Restore the call") });
+    await worker.stop();
+    await wait(10_000);
+    const { obstacle } = await orders.get(job.address);
+    const findings = (await findingsOf(client)).filter((one) => one.code !== "jobs_failing");
+    assertEquals([obstacle.kind, (await versions()).stopped], ["stopped", 1]);
+    assertEquals(findings.map(({ code }) => code), ["jobs_stopped"]);
+    assertStringIncludes(findings[0].advice, obstacle.reason);
+    await deploy(1, shipping);
+    await reaches(job, "done");
+    assertEquals((await findingsOf(client)).filter((one) => one.code === "jobs_stopped"), []);
+  }, { backoffMs: 20_000 }));
 
 Deno.test("a hold is no failed attempt, and a job that has healed shows it as past", () =>
   releaseScenario(async ({ client, orders, deploy, reaches, wait }) => {

@@ -5,6 +5,7 @@ import { runJob } from "../../../lib/client/testing/mod.ts";
 import { Client } from "../../../lib/client/mod.ts";
 import { failure, scenario, smallScenario } from "../jobs/results/scenario.ts";
 import { messagesIn, untilState } from "./observations.ts";
+import { addWithoutVersion } from "./earlier_release.ts";
 
 const QUIET = { onError() {} };
 const hang = () => new Promise(() => {});
@@ -44,7 +45,7 @@ Deno.test("a timeout around steps ends a failed attempt, whatever has happened b
     const handlers = [
       (job) => Promise.race([job.step("a", hang), job.step("b", hang), timeout()]),
       async (job) => {
-        await job.step("a", () => Promise.reject(1)).catch(() => job.step("a", () => 1));
+        await job.step("a", () => Promise.reject(1)).catch(() => job.step("undo", () => 1));
         await Promise.race([job.step("b", hang), timeout()]);
       },
       (job) =>
@@ -115,13 +116,13 @@ Deno.test("a worker warns about each message and step that it leaves behind", ()
           .then(() => {}),
       "Promise.race cannot end a wait": (job) =>
         Promise.race([job.sleep("nap", 1_000), wait(500).then(() => {})]),
-      'although step "ask" had failed': (job) =>
-        Promise.allSettled([job.sleep("nap", 1_000), job.step("ask", () => Promise.reject(1))])
-          .then(() => {}),
     };
-    const worker = queue.process((job) => handlers[job.data](job), { concurrency: 6, ...QUIET });
     const texts = Object.keys(handlers);
-    await Promise.all(texts.map(async (text) => (await queue.add(text)).result()));
+    // Only a job of version 0 may pass a wait to a race.
+    const jobs = await addWithoutVersion(client, queue, texts.slice(-1));
+    jobs.push(...await queue.addMany(texts.slice(0, -1).map((data) => ({ data }))));
+    const worker = queue.process((job) => handlers[job.data](job), { concurrency: 6, ...QUIET });
+    await Promise.all(jobs.map((job) => job.result()));
     await wait(2_000);
     const countOf = (text) => printed.filter((line) => line.includes(text)).length;
     assertEquals(texts.filter((text) => countOf(text) !== 1), []);
@@ -147,10 +148,7 @@ Deno.test("a wait that has ended does not check its arguments", () =>
 
 const client = Client.unconnected({ bootstrap: ["127.0.0.1:1"] });
 
-Deno.test("a caught mistake fails the attempt in a queue without steps, and after a step has returned", async () => {
-  const plain = client.queue("plain", { retries: 0 });
-  const { errors } = await runJob(plain, (job) => job.step("a", () => 1).catch(() => "caught"), 1);
-  assertMatch(errors.join(), /does not have steps/);
+Deno.test("a caught mistake fails the attempt after a step has returned", async () => {
   const late = await runJob(client.queue("q", { steps: true, retries: 0 }), async (job) => {
     let kept;
     await job.step("a", ({ send }) => void (kept = send));

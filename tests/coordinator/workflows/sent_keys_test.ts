@@ -122,7 +122,7 @@ Deno.test("equal saves send messages without origins, even if they are given one
   smallScenario(async (context) => {
     const [{ topic, value, headers }] = withOrigins([MESSAGE], "sender");
     const save = (job) => job.save("page", 1, { messages: [{ topic, value, headers }] });
-    const handler = (job) => save(job).then(() => save(job));
+    const handler = (job) => job.step("pages", () => save(job).then(() => save(job)));
     assertEquals(await headersOfSentJobs(context, handler, 2), [[], []]);
   }));
 
@@ -179,7 +179,9 @@ async function keysInQueue({ client, cluster }: World, otherJobs: number) {
       ({ send }) => save(1).then(() => save(2)).then(() => send(bills, "ann")),
     );
     await job.sleep("rest", 10);
-    for (const page of [1, 1, 2, 1]) await save(page);
+    await job.step("second", async () => {
+      for (const page of [1, 1, 2, 1]) await save(page);
+    });
     job.send(bills, "ann");
   });
   await cluster.until("all have run", () => keys.length === 8);

@@ -268,7 +268,8 @@ function refuseAppends(topic: string): Disposable {
 Deno.test("a full outbox stops only the group that fills it, and loses no message", () =>
   limited(async ({ client, findings, codes, wait }) => {
     for (const topic of ["stuck", "fine"]) await client.createTopic(topic);
-    const [full, other] = ["a", NEIGHBOUR].map((name) => client.queue(name, { steps: true }));
+    // With a concurrency limit, the worker prefetches no jobs.
+    const [full, other] = [client.queue("a", { concurrency: 1 }), client.queue(NEIGHBOUR)];
     const workers = [
       full.process((job) => job.send("stuck", `${job.data} `.padEnd(250_000)), ONE_AT_A_TIME),
       other.process((job) => job.send("fine", job.data)),
@@ -276,8 +277,6 @@ Deno.test("a full outbox stops only the group that fills it, and loses no messag
     let jobs;
     {
       using _ = refuseAppends("stuck");
-      // With a concurrency limit, the worker prefetches no jobs.
-      await full.configure({ concurrency: 1 });
       jobs = await addJobs(full, 75);
       await wait(65_000);
       assertEquals((await full.counts()).ready, 7);

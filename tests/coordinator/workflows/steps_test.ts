@@ -1,10 +1,9 @@
 /** These tests check steps, cursors, sleeps and signals through the queue object. */
 
 import { assert, assertEquals } from "@std/assert";
-import { callCoordinatorOf } from "../../../lib/client/connection/coordinators.ts";
-import { UNCHANGED_SETTINGS, workMethod } from "../../../lib/protocol/mod.ts";
 import { failure, scenario } from "../jobs/results/scenario.ts";
 import { messagesIn, untilState } from "./observations.ts";
+import { addWithoutVersion, switchStepsOff } from "./earlier_release.ts";
 
 const DAY_MS = 86_400_000;
 
@@ -39,6 +38,7 @@ Deno.test("a retry skips stored steps, each step has its own retries, and its me
 Deno.test("a failed step waits for its parallel steps, and a cursor keeps its last value", () =>
   scenario(async ({ client, wait }) => {
     const queue = client.queue("q", { steps: true, backoffMs: 10 });
+    const [added] = await addWithoutVersion(client, queue, [1]);
     const runs = [];
     const worker = queue.process(async (job) => {
       const visits = job.saved("visits") ?? 0;
@@ -49,7 +49,7 @@ Deno.test("a failed step waits for its parallel steps, and a cursor keeps its la
       ]);
       return job.saved("visits");
     }, { onError() {} });
-    assertEquals([await (await queue.add(1)).result(), runs], [3, ["slow"]]);
+    assertEquals([await added.result(), runs], [3, ["slow"]]);
     await worker.stop();
   }));
 
@@ -92,7 +92,7 @@ Deno.test("a signal may precede its wait, is consumed by it, and finds a job who
       await job.waitFor("yes"),
     ]);
     await wait(3_000);
-    await failure(queue.configure({ steps: false }), "group_not_empty", "Finish or cancel");
+    await failure(switchStepsOff(client, "q"), "group_not_empty", "Finish or cancel");
     assertEquals(await job.signal("other"), true);
     const { steps, signals } = await job.timeline();
     assertEquals(steps.map(({ name, signal, endedAtMs }) => [name, signal, endedAtMs === null]), [
@@ -109,7 +109,7 @@ Deno.test("a signal may precede its wait, is consumed by it, and finds a job who
     ]);
     await failure(job.signal("yes"), "job_finished");
     await failure(queue.job({ id: "other" }).signal("yes"), "no_such_job");
-    await queue.configure({ steps: false });
+    await switchStepsOff(client, "q");
     await worker.stop();
   }));
 
@@ -148,6 +148,9 @@ Deno.test("mistakes in a handler fail its attempt with an error that names them"
     await client.createTopic("q", { retentionMs: DAY_MS });
     const queue = client.queue("q", { steps: true, retries: 0 });
     const plain = client.queue("plain", { retries: 0 });
+    const idle = plain.process((job) => job.step("a", () => 1).catch(() => {}), { onError() {} });
+    await idle.ready;
+    await switchStepsOff(client, "plain");
     const mistakes = {
       "used this name already": async (
         job,
@@ -155,7 +158,7 @@ Deno.test("mistakes in a handler fail its attempt with an error that names them"
       "a step cannot wait": (job) => job.step("a", () => job.sleep("b", 1)),
       "Await one at a time": (job) => Promise.all([job.sleep("a", 1e6), job.sleep("b", 1)]),
       'returned during wait "forgotten"': (job) => void job.children("forgotten", [queue.child(1)]),
-      'returned during wait "limit"': (job) =>
+      'wait "limit": it is in a race': (job) =>
         Promise.race([job.step("a", () => 1), job.sleep("limit", 1e6)]),
       "begin wait: the first argument must be a name": (job) => job.sleep(100),
       "must be a queue, an event or the name": (job) => job.send({ name: "plain" }, 1),
@@ -167,12 +170,12 @@ Deno.test("mistakes in a handler fail its attempt with an error that names them"
     };
     const workers = [
       queue.process((job) => mistakes[job.data](job), { onError() {} }),
-      plain.process((job) => job.step("a", () => 1), { onError() {} }),
+      idle,
     ];
     for (const text of Object.keys(mistakes)) {
       await failure((await queue.add(text)).result(), "job_failed", text);
     }
-    await failure((await plain.add(1)).result(), "job_failed", "Pass steps: true");
+    await failure((await plain.add(1)).result(), "job_failed", "Restart the worker");
     await Promise.all(workers.map((worker) => worker.stop()));
   }));
 
@@ -182,7 +185,7 @@ Deno.test("a worker that has lost its job stores no step, sends no message and c
     const queue = client.queue("q", { steps: true, timeoutMs: 1_000, backoffMs: 10 });
     const errors = [];
     const worker = queue.process(async (job) => {
-      if (job.attempt === 1 && await job.step("start", () => true) && errors.length === 0) {
+      if (await job.step("start", () => true) && errors.length === 0) {
         errors.push("late");
         await job.step("slow", () => wait(5_000)).catch(({ code }) => errors.push(code));
         return job.send("events", "stale");
@@ -192,18 +195,6 @@ Deno.test("a worker that has lost its job stores no step, sends no message and c
     const job = await queue.add(1);
     await wait(8_000);
     await untilState(job, "suspended");
-    assertEquals([errors, await messagesIn(client, "events")], [["late", "deadline_exceeded"], []]);
+    assertEquals([errors, await messagesIn(client, "events")], [["late"], []]);
     await worker.stop();
-  }));
-
-Deno.test("a worker that would ignore steps gets a refusal that it does not retry", () =>
-  scenario(async ({ client }) => {
-    await client.queue("q", { steps: true }).add(1);
-    const request = {
-      ...{ group: "q", topics: ["q"], worker: "w", client: "old", partitionRefs: null },
-      ...{ fromEnd: false, results: [], leased: [], settings: UNCHANGED_SETTINGS, sequence: 1 },
-      ...{ maxJobs: 1, maxBytes: 1_000, maxWaitMs: 0, immediate: null, progress: null },
-    };
-    const asked = callCoordinatorOf(client, "q", workMethod, request, 3_000);
-    await failure(asked, "invalid_argument", "would ignore");
   }));

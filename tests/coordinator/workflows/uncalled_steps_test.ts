@@ -1,10 +1,11 @@
-/** These tests continue a saga that has begun to compensate, under the handlers of other releases. */
+/** These tests continue a saga of version 0 that has begun to compensate, under the handlers of other releases. */
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { PermanentError } from "../../../lib/client/mod.ts";
 import { smallScenario } from "../jobs/results/scenario.ts";
+import { addWithoutVersion } from "./earlier_release.ts";
 
-const REFUSAL = /^Cannot continue the job: .* step "check" .* Restore the call/;
+const REFUSAL = /^The job was held.* Cannot continue the job: .* step "check" .* Restore the call/;
 const fail = (error) => Promise.reject(error);
 const bug = () => fail(new PermanentError("a bug"));
 const check = (_job, step) => step("check", bug);
@@ -25,12 +26,13 @@ const rolledBack = saga({ body: () => {} });
 const catching = saga({ end: () => "refunded" });
 
 /**
- * Runs one job for each list of handlers, and retries it under the next one once it is dead or
+ * Runs one job for each list of handlers, and retries it under the next one once it is dead, held or
  * suspended. Returns the jobs' ends, and the steps that have run, under the last handlers.
  */
 async function retried({ client, wait }, releases) {
   const orders = client.workflow("orders", { retries: 0 });
   let [release, calls, ends] = [0, releases.map(() => []), []];
+  const jobs = await addWithoutVersion(client, orders, releases.map((_, at) => at));
   orders.process(
     (job) =>
       releases[job.data][release](job, (name, work = () => {}) =>
@@ -40,19 +42,19 @@ async function retried({ client, wait }, releases) {
         })),
     { stopOnSignal: false, concurrency: releases.length },
   );
-  const jobs = await orders.addMany(releases.map((_, data) => ({ data })));
   const endOf = async (job) => {
     for (;; await wait(100)) {
       const { state } = await job.status();
       if (state === "done" || (state === "suspended" && release === 0)) return state;
-      if (state === "dead") return (await orders.get(job.address)).errors.at(-1).message;
+      const { errors, obstacle } = await orders.get(job.address) ?? {};
+      if (state === "dead" || (state === "delayed" && obstacle)) return errors.at(-1).message;
     }
   };
   await Promise.all(jobs.map(endOf));
   while (release + 1 < releases[0].length) {
     [release, calls] = [release + 1, releases.map(() => [])];
     const count = await orders.retry({ state: "dead" }) +
-      await orders.retry({ state: "suspended" });
+      await orders.retry({ state: "suspended" }) + await orders.retry({ state: "delayed" });
     assertEquals(count, releases.length);
     ends = await Promise.all(jobs.map(endOf));
   }
@@ -93,16 +95,17 @@ Deno.test("the advice of a refusal completes a failed refund, and charges nothin
     assertEquals(warningsOf(world, "rerun"), []);
   }));
 
-Deno.test("a refused job is retried, so a worker of the new release can continue it", () =>
+Deno.test("a held job is tried again, so a worker of the new release can continue it", () =>
   smallScenario(async ({ client }) => {
     const orders = client.workflow("orders");
+    const [added] = await addWithoutVersion(client, orders, [1]);
     let runs = 0;
     orders.process(async (job) => {
       if ((runs += 1) !== 2) await job.step("mail", bug).catch(() => {});
       await job.sleep("pause", 100);
       return runs;
     }, { stopOnSignal: false });
-    assertEquals(await (await orders.add(1)).result(), 3);
+    assertEquals(await added.result({ timeoutMs: 100_000 }), 3);
   }));
 
 Deno.test("an unchanged saga dies of the same error, and its worker says why", () =>

@@ -6,12 +6,23 @@ import { runJob } from "../../../lib/client/testing/mod.ts";
 
 const client = Client.unconnected({ bootstrap: ["127.0.0.1:1"] });
 const orders = client.workflow("orders", { version: 2, retries: 1 });
-const unversioned = client.workflow("old", { retries: 1 });
 
-Deno.test("only a workflow has a version, which begins at 1", () => {
-  assertThrows(() => client.queue("a", { version: 1 }), Error, "only a workflow");
-  assertThrows(() => client.workflow("a", { version: 0 }), Error, "option version");
-  assertEquals(client.event("paid").workflow("ship", { version: 3 }).declared.version, 3);
+Deno.test("every queue and subscription has steps and a version, which defaults to 1", () => {
+  const paid = client.event("paid");
+  const ways = [
+    (options) => client.queue("a", options),
+    (options) => client.workflow("a", options),
+    (options) => paid.subscription("ship", options),
+    (options) => paid.workflow("ship", options),
+  ];
+  for (const declare of ways) {
+    const accepted = [undefined, { steps: true }, { workflow: true }, { version: 3 }];
+    assertEquals(accepted.map((options) => declare(options).declared.version), [1, 1, 1, 3]);
+    assertThrows(() => declare({ version: 0 }), Error, "option version");
+    for (const options of [{ steps: false }, { workflow: false }, { earlyDelivery: true }]) {
+      assertThrows(() => declare(options), Error, "Remove the option");
+    }
+  }
 });
 
 Deno.test("mistakes fail the attempt before another step starts", async () => {
@@ -42,9 +53,6 @@ Deno.test("mistakes fail the attempt before another step starts", async () => {
     }, 1);
     assertMatch(run.errors[0].message, message);
     assertEquals([run.state, run.steps.act], ["dead", undefined]);
-  }
-  for (const handler of [(job) => job.restart(1), (job) => job.waive("a")]) {
-    assertMatch((await runJob(unversioned, handler, 1)).errors[0].message, /Pass version: 1/);
   }
 });
 
@@ -78,7 +86,6 @@ Deno.test("with a version, only permanent errors prove that a step had no effect
   assertEquals(await verdict(orders, [new PermanentError("full")]), false);
   assertEquals(await verdict(orders, mixed()), true);
   assertEquals(await verdict(orders, mixed(), { version: 0 }), false);
-  assertEquals(await verdict(unversioned, mixed()), false);
 });
 
 Deno.test("runJob follows restarts, and sends the messages of the end", async () => {
@@ -100,12 +107,12 @@ Deno.test("runJob rejects a handler that cannot replay its own record", async ()
 });
 
 Deno.test("a given failure may have succeeded whenever the same error, if thrown, may have", async () => {
-  for (const workflow of [orders, unversioned]) {
+  for (const version of [2, 0]) {
     for (const error of [new Error("timeout"), new PermanentError("declined")]) {
       const handler = (job) =>
         job.step("book", () => Promise.reject(error)).catch((one) => one.mayHaveSucceeded);
-      const given = await runJob(workflow, handler, 1, { failures: { book: error } });
-      assertEquals(given.result, (await runJob(workflow, handler, 1)).result);
+      const given = await runJob(orders, handler, 1, { version, failures: { book: error } });
+      assertEquals(given.result, (await runJob(orders, handler, 1, { version })).result);
     }
   }
 });
@@ -127,4 +134,12 @@ Deno.test("a restart warns if its validator would convert a value twice", async 
   };
   assertMatch(await warningsOf((one) => ({ price: one.price * 100 })), /changes .?state\.price/);
   assertEquals(await warningsOf((one) => ({ ...one, day: new Date(one.day), rest: 0 })), "");
+});
+
+Deno.test("runJob gives only a parent the result of a queue that keeps none", async () => {
+  const parts = client.queue("parts", { keepResultsMs: 0 });
+  assertEquals((await runJob(parts, () => "value", 1)).result, undefined);
+  const parent = async (job) => (await job.children("all", [parts.child(1)]))[0].result;
+  const run = await runJob(orders, parent, 1, { children: { parts: () => "value" } });
+  assertEquals(run.result, "value");
 });

@@ -4,6 +4,7 @@ import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { PermanentError } from "../../../lib/client/mod.ts";
 import { ReplayError, replayJobs } from "../../../lib/client/testing/mod.ts";
 import { releaseScenario } from "./releases.ts";
+import { addWithoutVersion } from "./earlier_release.ts";
 
 const around = (steps, before, after) => async (job) => {
   await steps(job, ...before);
@@ -18,9 +19,9 @@ async function predicted(workflow, handler) {
 }
 
 Deno.test("a job keeps its starting version, which is 0 if it began without one", () =>
-  releaseScenario(async ({ orders, deploy, steps, reaches, versions }) => {
-    const jobs = [];
-    for (const version of [undefined, 1, 2]) {
+  releaseScenario(async ({ client, orders, deploy, steps, reaches, versions }) => {
+    const jobs = await addWithoutVersion(client, orders, [1]);
+    for (const version of [1, 2]) {
       await deploy(version, around(steps, ["a"], ["b"]));
       jobs.push(await orders.add(1));
       await reaches(jobs.at(-1), "suspended");
@@ -131,22 +132,23 @@ Deno.test("a return, a fatal error and an unaccepted signal hold a job, and a wa
     assertEquals([await job.result(), effects], [[true, true, false], []]);
   }));
 
-for (const version of [undefined, 1]) {
-  Deno.test(`jobs of version ${version ?? 0} that do not match occupy no slot`, () =>
-    releaseScenario(async ({ orders, deploy, steps, wait, versions }) => {
-      await deploy(version, async (job) => {
+for (const version of [0, 1]) {
+  Deno.test(`jobs of version ${version} that do not match occupy no slot`, () =>
+    releaseScenario(async ({ client, orders, deploy, steps, wait, versions }) => {
+      if (version === 0) await addWithoutVersion(client, orders, Array(8).fill(1));
+      else await orders.addMany(Array(8).fill({ data: 1 }));
+      await deploy(1, async (job) => {
         await job.step("charge", () => Promise.reject(new PermanentError("no"))).catch(() => {});
         await job.waitFor("go");
       });
-      await orders.addMany(Array(8).fill({ data: 1 }));
       await wait(3_000);
-      await deploy(version, (job) => steps(job, "ship"));
+      await deploy(1, (job) => steps(job, "ship"));
       await orders.retry({ state: "suspended" });
       await wait(500);
       await (await orders.add(2)).result({ timeoutMs: 2_000 });
       await wait(7_000);
       const { held, stopped } = await versions();
-      assertEquals([held, stopped], version ? [8, 0] : [0, 8]);
+      assertEquals([held, stopped], [8, 0]);
     }));
 }
 
@@ -177,14 +179,14 @@ Deno.test("runs that have vacated their slots regain them before their steps", (
   }));
 
 Deno.test("a replay warns of nested steps and outside cursors, with which old jobs still finish", () =>
-  releaseScenario(async ({ orders, deploy, steps, reaches }) => {
+  releaseScenario(async ({ client, orders, deploy, steps, reaches }) => {
     const handler = async (job) => {
       if (job.data === "nested") await job.step("outer", () => steps(job, "inner"));
       else if (!job.saved("page")) await job.save("page", 1);
       await job.waitFor("go");
     };
-    await deploy(undefined, handler);
-    const jobs = await orders.addMany([{ data: "nested" }, { data: "cursor" }]);
+    const jobs = await addWithoutVersion(client, orders, ["nested", "cursor"]);
+    await deploy(1, handler);
     for (const job of jobs) await reaches(job, "suspended");
     const warnings = (await replayJobs(orders, handler)).warnings.toSorted();
     assertMatch(warnings.join("\n"), /inner.*nested.*\n.*page.*outside steps/);

@@ -42,13 +42,11 @@ Deno.test("the failure of a step ends the waits that only its Promise.all needs,
   );
 });
 
-Deno.test("runJob begins with stored failures, also in a plain queue, and knows which children wait", async () => {
+Deno.test("runJob begins with stored failures, and knows which children wait", async () => {
   const saga = (job) => job.step("ship", () => "shipped").catch((one) => one.mayHaveSucceeded);
   const failures = { ship: { message: "timeout", mayHaveSucceeded: true } };
-  for (const queue of [client.workflow("a"), client.queue("b", { steps: true })]) {
-    const run = await runJob(queue, saga, 1, { failures });
-    assertEquals([run.result, run.steps, run.failures.ship.name], [true, {}, "Error"]);
-  }
+  const run = await runJob(client.queue("a"), saga, 1, { failures });
+  assertEquals([run.result, run.steps, run.failures.ship.name], [true, {}, "Error"]);
   const orders = client.workflow("orders", QUICK);
   const family = (error) => (job) =>
     job.parent ? job.step("ship", () => fail(error)) : job.children("all", [orders.child(1)]);
@@ -159,10 +157,10 @@ Deno.test("what follows a timer that has beaten a step waits for that step", asy
   }
 });
 
-Deno.test("a retry around a step is told that the workflow retries", async () => {
+Deno.test("a retry around a step is told that the worker retries", async () => {
   const handler = (job) => job.step("card", decline).catch(() => job.step("card", decline));
   const { errors } = await runJob(client.workflow("orders", QUICK), handler, 1);
-  assertEquals(errors.map(({ message }) => /retries its steps itself/.test(message)), [
+  assertEquals(errors.map(({ message }) => /retries steps itself/.test(message)), [
     true,
     true,
     true,

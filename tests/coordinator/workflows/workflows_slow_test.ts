@@ -4,6 +4,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { PermanentError, StepError } from "../../../lib/client/mod.ts";
 import { schema, smallScenario } from "../jobs/results/scenario.ts";
+import { addWithoutVersion } from "./earlier_release.ts";
 
 const HOUR_MS = 3_600_000;
 const QUICK = { retries: 2, backoffMs: 10 };
@@ -15,8 +16,8 @@ async function reaches(wait, job, state: string): Promise<void> {
   while ((await job.status()).state !== state) await wait(100);
 }
 
-Deno.test("a workflow has its defaults, keeps a history that exists, and resets an omitted timeout", () =>
-  smallScenario(async ({ client, printed }) => {
+Deno.test("a queue has its defaults, keeps a history that exists, and resets an omitted timeout", () =>
+  smallScenario(async ({ client }) => {
     const settingsOf = async (queue) => {
       const worker = queue.process(() => {}, QUIET);
       await worker.ready;
@@ -24,19 +25,16 @@ Deno.test("a workflow has its defaults, keeps a history that exists, and resets 
       const { steps, workflow, timeoutMs, history } = (await queue.describe()).settings;
       return [steps, workflow, timeoutMs, history?.topic];
     };
-    assertEquals(await settingsOf(client.workflow("a")), [true, true, HOUR_MS, "a.history"]);
-    const subscription = client.event("paid").workflow("ship");
+    assertEquals(await settingsOf(client.queue("a")), [true, true, HOUR_MS, "a.history"]);
+    const subscription = client.event("paid").subscription("ship");
     assertEquals(await settingsOf(subscription), [true, true, HOUR_MS, "paid.ship.history"]);
     await settingsOf(client.queue("b", { timeoutMs: 5_000, history: { topic: "own" } }));
     const kept = client.workflow("b", { resetOmitted: false });
     assertEquals(await settingsOf(kept), [true, true, 5_000, "own"]);
-    printed.length = 0;
+    await settingsOf(client.queue("b", { timeoutMs: 5_000 }));
     for (const _ of [1, 2]) {
       assertEquals(await settingsOf(client.workflow("b")), [true, true, HOUR_MS, "own"]);
     }
-    assertEquals(printed, [
-      "trilog: The worker of queue b has reset an omitted setting: timeout 5s",
-    ]);
     assertThrows(() => client.workflow("c", { steps: false }), Error, "Cannot use option steps");
   }));
 
@@ -134,6 +132,8 @@ Deno.test("a StepError waits for a slow step in a race, unless it decides that r
 Deno.test("each stored step or cursor restarts the timeout, and a timeout is never thrown", () =>
   smallScenario(async ({ client, wait }) => {
     const mails = client.workflow("mails", { ...QUICK, timeoutMs: 2_000 });
+    // A job with a version may save only inside a step, and takes every error for uncertain.
+    const [added] = await addWithoutVersion(client, mails, [1]);
     let calls = 0;
     mails.process(async (job) => {
       for (let at = 0; at < 10; at += 1) {
@@ -149,7 +149,7 @@ Deno.test("each stored step or cursor restarts the timeout, and a timeout is nev
       const second = await job.step("b", decline).catch((error) => error);
       return [calls, first.message, first.mayHaveSucceeded, second.mayHaveSucceeded];
     }, QUIET);
-    const result = await (await mails.add(1)).result({ timeoutMs: 100_000 });
+    const result = await added.result({ timeoutMs: 100_000 });
     assertEquals(result, [10, "declined", true, false]);
   }));
 
@@ -205,7 +205,7 @@ Deno.test("a stopping worker releases a long loop between two steps", () =>
     assertEquals([sent.length, (await mails.counts()).failedAttempts], [40, 0]);
   }));
 
-Deno.test("a validator's generated defaults stay in a workflow, and cause a warning in a queue", () =>
+Deno.test("a validator's generated defaults stay the same in every run", () =>
   smallScenario(async ({ client, printed }) => {
     let count = 0;
     const input = schema(({ items }) =>
@@ -225,30 +225,6 @@ Deno.test("a validator's generated defaults stay in a workflow, and cause a warn
     };
     const [first, second] = await seenBy(client.workflow("orders", { input }));
     assertEquals([second, second.items[1].ref, printed], [first, "given", []]);
-    await seenBy(client.queue("plain", { steps: true, input }));
-    assertMatch(
-      printed.join(),
-      /^trilog: Job plain\/0\/0 gets another value for "data.at".*workflow/,
-    );
-  }));
-
-Deno.test("a queue warns once about a caught step, a wait beyond an id's life, and a step's retries", () =>
-  smallScenario(async ({ client, printed, wait }) => {
-    const handler = async (job) => {
-      await job.step("ship", decline, { retries: 0 }).catch(() => {});
-      await job.sleep("nap", job.data);
-    };
-    for (const queue of [client.workflow("safe"), client.queue("plain", { steps: true })]) {
-      queue.process(handler, QUIET);
-      for (const [at, ms] of [HOUR_MS / 2, 2 * HOUR_MS, 2 * HOUR_MS].entries()) {
-        await reaches(wait, await queue.add(ms, { id: `id ${at}` }), "suspended");
-      }
-    }
-    const advice = printed.filter((line) => !/safe\/0\/\d continues after the failure/.test(line));
-    assertEquals(advice.length, 3, printed.join("\n"));
-    assertMatch(advice[0], /plain\/0\/0 ignores the retries of step "ship".*client\.workflow/);
-    assertMatch(advice[1], /plain\/0\/0 was suspended although step "ship".*client\.workflow/);
-    assertMatch(advice[2], /plain\/0\/1 may still be in wait "nap" when its id.*client\.workflow/);
   }));
 
 Deno.test("a workflow warns about a limiter around a step that fails", () =>

@@ -66,12 +66,13 @@ export function workInTypeScript(client: Client, report: Report) {
       return data;
     }
     const step = await job.step("step", () => data);
-    if (job.saved("cursor") === undefined) await job.save("cursor", data);
+    await job.step("save", () => job.save("cursor", data));
     const { value: signal } = await job.waitFor("signal");
     const [{ result: outcome }] = await job.children("children", [
       queueOf(client, headers.child).child(data, { headers: { ...headers, path: "child" } }),
     ]);
-    const seen = { input: data, step, cursor: job.saved("cursor"), signal, outcome };
+    const cursor = await job.step("read", () => job.saved("cursor"));
+    const seen = { input: data, step, cursor, signal, outcome };
     for (const [path, value] of Object.entries(seen)) report(headers.case, path, textOf(value));
     return data;
   }, { concurrency: 8 });
