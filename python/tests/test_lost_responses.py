@@ -17,6 +17,8 @@ from trilog._requests import Pause
 from trilog._worker import stop
 from trilog._worker import worker as worker_module
 
+NO_SUCH_ROUTE = {"status": "failure", "code": "no_such_route", "message": "There is no such path"}
+
 
 @pytest.fixture
 def proxy(server):
@@ -360,16 +362,31 @@ def test_a_deletion_whose_response_is_lost_deletes_the_whole_queue(proxy, server
         proxy.rules.clear()
         forward()
 
-    proxy.rules["DELETE topics"] = lose
+    proxy.rules[f"DELETE {name}"] = lose
     assert queue.delete()
     assert urllib3.request("GET", f"http://{server.address}/groups/{name}").status == 404
+
+
+def test_a_server_without_the_route_for_queues_deletes_each_part(proxy, server, name):
+    queue = trilog.Client(proxy.address).queue(name)
+    queue.add(1)
+
+    def refuse_once(body, forward):
+        proxy.rules.clear()
+        return 404, NO_SUCH_ROUTE
+
+    proxy.rules[f"DELETE {name}"] = refuse_once
+    assert queue.delete()
+    for path in (f"groups/{name}", f"topics/{name}", f"topics/{name}.history"):
+        assert urllib3.request("GET", f"http://{server.address}/{path}").status == 404
 
 
 def test_a_deletion_that_a_new_worker_interrupts_has_an_unknown_outcome(proxy, name):
     queue = trilog.Client(proxy.address).queue(name)
     queue.add(1)
     refusal = {"status": "failure", "code": "group_not_empty", "message": "It has workers"}
-    proxy.rules[f"DELETE {name}"] = lambda body, forward: (409, refusal)
+    responses = iter([(404, NO_SUCH_ROUTE), (409, refusal)])
+    proxy.rules[f"DELETE {name}"] = lambda body, forward: next(responses)
     with fails_with("outcome_unknown"):
         queue.delete()
 

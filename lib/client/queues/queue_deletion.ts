@@ -7,7 +7,7 @@ import { sentenceOf, toTrilogError, TrilogError } from "../../base/errors.ts";
 import { isValidName } from "../../base/limits.ts";
 import { sentence } from "../../base/text/sentence.ts";
 import { argumentWord, flagWord } from "../../base/text/shell_words.ts";
-import { grantsAllow } from "../../protocol/access/access.ts";
+import { grantsAllow } from "../../protocol/grant_matching.ts";
 import { whoamiMethod } from "../../protocol/mod.ts";
 import { type ConfigurationAccess, ownHistoryTopics } from "../jobs/group_configuration.ts";
 import { deleteWork, isGroupGone } from "../jobs/work_group_deletion.ts";
@@ -68,10 +68,11 @@ export async function deleteGroupAlone(
     throw thrown;
   });
   if (group?.kind === "queue" && await new TopicAdmin(client).findAll([name]) !== null) {
-    const word = argumentWord(name);
     const reason = "it belongs to a queue, whose finished jobs would then run again. To delete " +
-      `the queue with its jobs, run \`trilog job delete-queue ${word}\`. To run its jobs again, ` +
-      `run \`trilog group reset ${word} ${flagWord("topic", name)} --to earliest\``;
+      `the queue with its jobs, run \`trilog job delete-queue ${
+        argumentWord(name)
+      }\`. To run its jobs again, ` +
+      `run \`trilog group reset ${argumentWord(name)} ${flagWord("topic", name)} --to earliest\``;
     throw new TrilogError("invalid_argument", `Cannot delete group ${name}: ${reason}`);
   }
   const warning = group?.kind === "subscription" && group.workers.length === 0

@@ -25,20 +25,13 @@ import {
   type Permission,
   type UserRecord,
 } from "../users.ts";
-import { COORDINATOR_TOPIC } from "../jobs/work.ts";
+import { ANY_TOPIC, CLUSTER, grantsAllow } from "../grant_matching.ts";
 import { type OpenPoll, PollSignal, type PollSignalOptions } from "./poll_signal.ts";
 import { sentence, type Text } from "../../base/text/sentence.ts";
 import { topicNoun } from "../nouns.ts";
 
 export type { Permission, Principal };
-
-/** Stands for the whole cluster in a permission check. No topic can have this name. */
-export const CLUSTER = "*";
-/**
- * Stands for the topic in a permission check that passes if the caller has the permission for at
- * least one topic.
- */
-export const ANY_TOPIC = "any topic";
+export { ANY_TOPIC, CLUSTER };
 
 export class Access implements UserDirectory {
   private users: ReadonlyMap<string, UserRecord> | null;
@@ -219,29 +212,6 @@ const verbs: Readonly<Record<Permission, string>> = {
   consume: "consume",
   admin: "administer",
 };
-
-export function grantsAllow(
-  grants: readonly Grant[],
-  permission: Permission,
-  topic: string,
-): boolean {
-  return grants.some((grant) =>
-    includes(grant.right, permission) && !isKeyGrant(grant) && covers(grant.topics, topic)
-  );
-}
-
-function includes(granted: Permission, needed: Permission): boolean {
-  return granted === needed || granted === "admin" ||
-    (granted === "consume" && needed === "inspect");
-}
-
-function covers(pattern: string, topic: string): boolean {
-  if (topic === ANY_TOPIC || pattern === CLUSTER) return true;
-  // The internal topic stores the groups of all users, so a prefix pattern such as `t*` must not
-  // match it.
-  if (topic === COORDINATOR_TOPIC) return pattern === topic;
-  return pattern.endsWith("*") ? topic.startsWith(pattern.slice(0, -1)) : pattern === topic;
-}
 
 /** Returns the name under which a caller appears in the audit log. */
 export function principalName(principal: Principal): string {

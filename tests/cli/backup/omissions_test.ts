@@ -9,7 +9,7 @@ import { beforeRequests, World } from "../../support/backup_world.ts";
 
 async function worldWithQueue(): Promise<World> {
   const world = await World.start(1);
-  await world.settle(world.client.queue("q", { partitions: 1, ordered: true }).configure({}));
+  await world.settle(world.client.queue("q", { ordered: true, history: false }).configure({}));
   await world.settle(world.client.jobs("q").configure({ keepResultsMs: 60_000 }));
   await world.produce("q", "1", "2");
   return world;
@@ -43,7 +43,7 @@ Deno.test("a restore warns of a group that keeps its own settings", async () => 
   await world.settle(done);
   assertEquals(restore.warnings, [
     "group q keeps the settings that it has in this cluster, so its results are omitted; " +
-    "the backup differs in ordered, keepResultsMs",
+    "the backup differs in ordered, timeoutMs, keepResultsMs, steps, workflow",
   ]);
 });
 

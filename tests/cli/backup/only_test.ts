@@ -58,8 +58,13 @@ Deno.test("the topics of an interrupted restore are named, and can be deleted wi
   const [earlier, later] = [await world.backUp(), await world.backUp()];
   await world.settle(mail.delete());
   await world.interruptRestore(later, protocol.setScheduleMethod.name, MAIL);
-  assertMatch(await world.settle(closedTopicsWarning(client)), /keeps mail closed/);
-  await world.settle(client.deleteTopic("mail"));
+  assertMatch(
+    await world.settle(closedTopicsWarning(client)),
+    /keeps mail, mail.history and mail.history.logs closed/,
+  );
+  for (const topic of ["mail", "mail.history", "mail.history.logs"]) {
+    await world.settle(client.deleteTopic(topic));
+  }
   assertEquals(await world.settle(closedTopicsWarning(client)), null);
   await world.restore(earlier, MAIL);
   assertEquals((await world.settle(mail.counts())).ready, 1);
@@ -108,10 +113,10 @@ Deno.test("a refusal names the obstacle and changes nothing, and a whole family 
   const before = state();
   for (
     const [only, code, text] of [
-      [["albums", "photos", "mail"], "topic_exists", "has created it again"],
+      [["albums", "photos", "mail"], "topic_exists", "stop the programs that add to it"],
       [["male"], "no_such_topic", "It has albums, mail and photos"],
       [["male"], "no_such_topic", "from before the deletion; this one was taken at 20"],
-      [["mail"], "topic_exists", "those of its history"],
+      [["mail"], "topic_exists", "deletes a queue's history too"],
       [["albums"], "invalid_argument", "jobs of albums have children in photos"],
       [["mail"], "topic_exists", "`trilog topic delete mail --bootstrap "],
       [["albums"], "invalid_argument", "`trilog cluster restore FILE --only albums,photos`"],

@@ -117,6 +117,26 @@ test("deleting a work group names the topics of its history", async ({ cluster, 
   assertStringIncludes(stderr, ` && trilog topic delete ${history}.logs --bootstrap `);
 });
 
+test("a queue is deleted whole, or its topic with its history, but never its group alone", async ({ cluster, topic }) => {
+  const topics = async () => (await cluster.runOk(["topic", "list"])).stdout;
+  const createQueue = async () => {
+    await cluster.createTopic(topic);
+    await cluster.runOk(["work", topic, "--group", topic, "--idle", "1ms", "--", "true"]);
+    assertStringIncludes(await topics(), `${topic}.history.logs`);
+  };
+  await createQueue();
+  const refused = await cluster.run(["group", "delete", topic]);
+  assertFails(refused, 1, "invalid_argument");
+  assertStringIncludes(refused.stderr, `trilog job delete-queue ${topic}`);
+  const { stderr } = await cluster.run(["topic", "delete", topic]);
+  assertStringIncludes(stderr, "also deleted its history");
+  assertEquals((await topics()).includes(`${topic}.history`), false);
+  await createQueue();
+  await cluster.runOk(["job", "delete-queue", topic]);
+  assertEquals((await topics()).includes(`${topic}.history`), false);
+  assertFails(await cluster.run(["job", "delete-queue", topic]), 1, "no_such_group");
+});
+
 test("a member that is killed with SIGKILL loses its partitions when its session expires", async ({ cluster, topic, group }) => {
   await cluster.createTopic(topic, 4);
   await produce(cluster, topic, 4, 200);

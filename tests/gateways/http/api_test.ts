@@ -64,7 +64,7 @@ Deno.test("the reference lists every route, and each route takes what it says", 
     // These routes need a group or a topic, so job_routes_test.ts sends requests to them.
     const needsNone = takes.every((name) => name.startsWith("[") || name.includes("="));
     const needsOne = (ROUTES[line as RouteName] as Declaration).rules?.needsOneOf !== undefined;
-    const isAboutJobs = / \/groups|\/schedules| \/topics\/\{topic\}$/.test(line);
+    const isAboutJobs = / \/groups| \/queues|\/schedules| \/topics\/\{topic\}$/.test(line);
     if (line === "GET /metrics" || (isAboutJobs && needsNone && !needsOne)) continue;
     // The response is a stream, which store_watch_test.ts reads.
     if (line === "GET /watch") continue;
