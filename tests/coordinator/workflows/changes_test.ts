@@ -277,14 +277,15 @@ Deno.test("a deletion that a new worker interrupts has an unknown outcome", () =
   scenario(async ({ client, wait }) => {
     const queue = client.queue("q", { steps: true });
     await queue.add(1);
-    const deleteTopic = client.deleteTopic.bind(client);
+    const request = client.managers.request.bind(client.managers);
     let worker;
-    client.deleteTopic = async (name) => {
-      const existed = await deleteTopic(name);
+    client.managers.request = async (method, fields, ...rest) => {
+      const response = await request(method, fields, ...rest);
+      if (!/delete/.test(method.name) || fields.name !== "q") return response;
       await wait(1_000);
       worker = queue.process(() => {});
       while ((await client.jobs("q").describe()).workers.length === 0) await wait(100);
-      return existed;
+      return response;
     };
     await failure(queue.delete(), "outcome_unknown", "its jobs are deleted");
     await worker.stop();

@@ -48,7 +48,7 @@ Deno.test("nothing is stored with an invalid input or destination", async () => 
     assertEquals((await run(mail, "42")).messages, [sent]);
     for (const topic of [mail, paid, paid.subscription("receipt"), null]) {
       const { state, steps, messages, errors: [error] } = await run(topic, 42);
-      assertEquals([state, steps, messages, (error.cause ?? error).code], [
+      assertEquals([state, steps, messages, error.code ?? error.cause.code], [
         "dead",
         {},
         [],
