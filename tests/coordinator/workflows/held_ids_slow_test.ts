@@ -97,18 +97,16 @@ Deno.test("the rerun of a job that is done holds its id again", () =>
     assertEquals(await app.isNew("a"), false);
   }));
 
-Deno.test("the setting workflow holds the ids that a queue had before, and its end releases them", () =>
+Deno.test("a queue holds the ids that its topic had before", () =>
   smallScenario(async ({ client, wait }) => {
+    await client.createTopic("hooks", { untilDone: true });
+    const options = { id: "a", uniqueForMs: LIFETIME_MS };
+    await client.enqueue("hooks", 1, options);
     const queue = client.queue("hooks");
-    const isNew = async () =>
-      !(await queue.add(1, { id: "a", uniqueForMs: LIFETIME_MS })).duplicate;
-    await isNew();
-    const holds = async (workflow) => {
-      await client.jobs("hooks").configure({ workflow });
-      await wait(3 * LIFETIME_MS);
-      return [(await client.listTopics())[0].holdIds, await isNew()];
-    };
-    assertEquals([await holds(true), await holds(false)], [[true, false], [undefined, true]]);
+    await queue.counts();
+    await wait(3 * LIFETIME_MS);
+    const { holdIds } = (await client.listTopics()).find(({ name }) => name === "hooks");
+    assertEquals([holdIds, (await queue.add(1, options)).duplicate], [true, true]);
   }));
 
 for (const isCreatedSo of [true, false]) {
