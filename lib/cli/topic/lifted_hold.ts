@@ -3,19 +3,16 @@
  * second job beside its unfinished one. A topic without unfinished jobs runs no such risk.
  */
 
+import type { Client } from "../../client/client.ts";
 import type { TopicChange } from "../../client/topic_changes.ts";
 import { HOLD_IDS } from "../../protocol/mod.ts";
-import type { QueueFlags } from "../../terminal/common_flags.ts";
-import { withClient } from "../shared/queue_client.ts";
 import { countUnfinishedJobs } from "./unfinished_jobs.ts";
 
 /** Returns whether a topic has fewer partitions than `count`, and is known to have no unfinished job. */
-export function mayLiftHold(flags: QueueFlags, topic: string, count: number): Promise<boolean> {
-  return withClient(flags, async (client) => {
-    if (count <= (await client.topic(topic)).partitions.length) return false;
-    const jobs = await countUnfinishedJobs(client, [topic]);
-    return !("failure" in jobs) && jobs.unfinished === 0;
-  });
+export async function mayLiftHold(client: Client, topic: string, count: number): Promise<boolean> {
+  if (count <= (await client.topic(topic)).partitions.length) return false;
+  const jobs = await countUnfinishedJobs(client, [topic]);
+  return !("failure" in jobs) && jobs.unfinished === 0;
 }
 
 /** Makes a change while its topic holds no ids. The hold returns unless the change itself ends it. */

@@ -231,7 +231,7 @@ export async function alterTopic(
   const change = { name, partitions, retentionBytes, retentionMs, options };
   const send = (one: TopicChange) => changeTopic(callManager, newRequestId, one);
   const liftsHold = partitions !== null && holdsIds(await readOptions(callManager, name)) &&
-    await mayLiftHold(flags, name, partitions);
+    await withClient(flags, (client) => mayLiftHold(client, name, partitions));
   await (liftsHold ? changeWithoutHold(change, send) : send(change));
   if (warning !== null) printError(output.terminal, warning);
   const topic = await readTopic(callManager, "alter", name);

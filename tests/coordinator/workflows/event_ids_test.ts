@@ -36,7 +36,6 @@ Deno.test("every subscription holds the id of an event, but no other group does"
     await isNew("b");
     const consumer = client.consumer("abandoned", ["paid"], { from: "earliest" });
     for await (const _ of consumer) break;
-    await consumer.close();
     const freed = [await isFreeLater()];
     for (const name of ["mail", "stock"]) {
       for (const _ of ["a", "b"]) await run(name);

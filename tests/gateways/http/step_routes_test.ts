@@ -29,7 +29,7 @@ Deno.test("an HTTP worker stores steps, waits for a signal and a child, and send
       true,
     ]);
     assertEquals((await step(first, 3)).code, "fenced");
-    await world.ok(`POST ${WORK}/done`, { job: first.job });
+    assertEquals((await world.ask(`POST ${WORK}/done`, { job: first.job })).code, "fenced");
     assertEquals((await world.ok(`GET ${GROUP}`)).counts.suspended, 1);
     const signal = () =>
       world.ok(`POST ${GROUP}/job/signal`, { id: "a", name: "yes", value: [7], request_id: "é" });

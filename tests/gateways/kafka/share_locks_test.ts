@@ -13,8 +13,13 @@ import {
   changeShareGroup,
   describeShareGroup,
 } from "../../../lib/gateways/kafka/share_groups/share_settings.ts";
-import { workMethod, type WorkRequest } from "../../../lib/protocol/jobs/work.ts";
-import { WorkWorld } from "../../coordinator/jobs/work_world.ts";
+import { NO_FIELDS } from "../../../lib/client/workflows/step_requests.ts";
+import {
+  UNCHANGED_SETTINGS,
+  workMethod,
+  type WorkRequest,
+} from "../../../lib/protocol/jobs/work.ts";
+import { resultOf, TAKE, WorkWorld } from "../../coordinator/jobs/work_world.ts";
 import { PEER } from "./peer.ts";
 
 const ACCEPT = 1;
@@ -118,6 +123,23 @@ async function shareWorld(startsAtEarliest = true) {
   };
   return { world, host, topics, set, settle, member };
 }
+
+Deno.test("a share consumer completes the jobs of a group with steps, except one that has begun", async () => {
+  const { world, member, settle } = await shareWorld();
+  const { settings } = world.machine.group("g")!;
+  assertEquals(settings.steps, false);
+  world.apply({ kind: "set_group", group: "g", settings: { ...settings, steps: true } });
+  const unchanged = { settings: UNCHANGED_SETTINGS, knowsSteps: true };
+  const { jobs: [job] } = await settle(world.call("library", { ...TAKE, ...unchanged }));
+  const { sharePartition, offset, delivery } = job;
+  const step = { ...NO_FIELDS, sharePartition, offset, delivery, name: "charge" };
+  await settle(world.leader.steps.store(step, null));
+  await settle(world.call("library", { ...unchanged, results: [resultOf(job, "release")] }));
+  world.produce(0);
+  const { poll } = member("a");
+  assertEquals([await settle(poll([])), await settle(poll([1]))], [[1], []]);
+  assertEquals([0, 1].map((offset) => world.table().at(offset)?.state), ["waiting", "finished"]);
+});
 
 Deno.test("a new share group begins at the end of its topic", async () => {
   const { world, member, settle } = await shareWorld(false);
