@@ -16,6 +16,7 @@ const OTHER_TEXTS = [
   "lib/client/jobs/group_configuration.ts: --retention-bytes",
   "lib/client/jobs/group_configuration.ts: --retention-time",
   "lib/protocol/jobs/job_address.ts: --id",
+  "lib/client/queues/queue_deletion.ts: --to",
   "lib/client/queues/queue_setup.ts: --only",
   "lib/client/queues/queue_setup.ts: --partitions",
   "lib/client/queues/queue_setup.ts: --until-done",

@@ -57,12 +57,12 @@ Deno.test("a handler under test gets exact integers on every path", async () => 
       async (job) => {
         if (job.parent) return job.data;
         const step = await job.step("step", () => job.data);
-        await job.save("cursor", job.data);
+        await job.step("save", () => job.save("cursor", job.data));
         const { value } = await job.waitFor("go");
         const [child] = await job.children("children", [queue.child(job.data)]);
         job.progress(job.data);
         job.send("sent", job.data);
-        return [step, job.saved("cursor"), value, child.result];
+        return [step, await job.step("read", () => job.saved("cursor")), value, child.result];
       },
       ID,
       { signals: [{ name: "go", value: ID }] },

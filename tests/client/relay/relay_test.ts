@@ -141,7 +141,10 @@ Deno.test("a row whose validator throws or hangs becomes a job, which its worker
       if (isDown && value === 2) return new Promise(() => {});
       return value === 2 ? { issues: [{ message: "is wrong" }] } : { value };
     };
-    const queue = client.queue("mail", { input: { "~standard": { version: 1, validate } } });
+    const queue = client.queue("mail", {
+      input: { "~standard": { version: 1, validate } },
+      invalidInputGraceMs: 0,
+    });
     for (const data of ["1", "2", "3"]) box.insert("mail", data, { id: data, key: "ann" });
     const relay = box.relay([queue]);
     await resolvesWithin(client.clock, 60_000, relay.flush());
@@ -307,7 +310,7 @@ Deno.test("a row that outlasts its id adds no job while the queue knows the firs
 Deno.test("a row that outlasts all traces of its job gives the next one the same idempotency key", () =>
   scenario(async ({ client, wait }) => {
     const box = outbox(client);
-    const queue = client.queue("mail", { keepResultsMs: 0 });
+    const queue = client.queue("mail", { keepResultsMs: 1 });
     const keys = [];
     const worker = queue.process((job) => keys.push(job.idempotencyKey));
     for (const options of [null, null, { id: "outbox-7" }]) box.insert("mail", "1", options);

@@ -11,7 +11,7 @@ import { failure, schema } from "../../coordinator/jobs/results/scenario.ts";
 const DAY_MS = 86_400_000;
 const sockets = new Proxy({}, { get: () => () => Promise.reject(new Error("a connection")) });
 const client = Client.unconnected({ bootstrap: ["127.0.0.1:1"], sockets });
-const plain = client.queue("plain", { steps: true });
+const plain = client.queue("plain");
 const upper = schema((text) => typeof text === "string" ? text.toUpperCase() : undefined);
 
 Deno.test("without a server, the scenarios of both libraries have the outcomes that a server gives", async () => {
@@ -21,8 +21,8 @@ Deno.test("without a server, the scenarios of both libraries have the outcomes t
 });
 
 Deno.test("a run shows the steps, waits, messages, progress and children of a job", async () => {
-  const packing = client.queue("packing", { steps: true, input: upper });
-  const orders = client.queue("orders", { steps: true, output: upper });
+  const packing = client.queue("packing", { input: upper });
+  const orders = client.queue("orders", { output: upper });
   const ship = async (job) => {
     job.progress(job.id);
     job.send("log", "outside");
@@ -52,6 +52,9 @@ Deno.test("a run shows the steps, waits, messages, progress and children of a jo
     ],
     progress: ["a", "a", "a"],
     logs: [],
+    failures: {},
+    endMessages: [],
+    restarts: [],
   });
   assertEquals([child.queue, child.data, child.result], ["packing", "tea", "box of TEA"]);
 
@@ -93,9 +96,10 @@ Deno.test("the results of children count towards their parent's steps, and are o
   const expected = [...Array(8).fill([false, 50_000]), [true, 0], [true, 0]];
   assertEquals((await run(2)).result, expected);
   assertEquals((await run(3)).result, expected);
-  const { errors } = await runJob(plain, async (job) => {
-    for (const name of ["a", "b", "c"]) await job.save(name, "x".repeat(200_000));
-  }, 1);
+  const { errors } = await runJob(plain, (job) =>
+    job.step("rows", async () => {
+      for (const name of ["a", "b", "c"]) await job.save(name, "x".repeat(200_000));
+    }), 1);
   assertMatch(errors[0].message, /cursors .* have at most 524,288 bytes/);
 });
 
@@ -124,12 +128,8 @@ Deno.test("omitted outcomes cause one warning", async () => {
   assertMatch(lines[0], /without their results or errors in "turn 8"/);
 });
 
-Deno.test("a queue without steps has none in a test either, and each run has its own key", async () => {
+Deno.test("each run has its own key", async () => {
   const queue = client.queue("simple", { retries: 0 });
-  const { errors } = await runJob(queue, (job) => job.step("a", () => 1), 1);
-  assertMatch(errors[0].message, /does not have steps/);
-  const parent = runJob(plain, (job) => job.children("a", [queue.child(1)]), 1);
-  await failure(parent, "invalid_argument", "does not have steps");
   const key = async () => (await runJob(queue, (job) => job.idempotencyKey, 1)).result;
   assertNotEquals(await key(), await key());
 });
@@ -146,6 +146,8 @@ Deno.test("a handler resumes from a given cursor, and can move it", async () => 
     await job.save("page", page + 1);
     return page;
   };
-  const { result, steps } = await runJob(plain, resume, 1, { cursors: { page: 7 } });
-  assertEquals([result, steps], [7, { page: 8 }]);
+  const { result, steps } = await runJob(plain, (job) => job.step("pages", () => resume(job)), 1, {
+    cursors: { page: 7 },
+  });
+  assertEquals([result, steps], [7, { page: 8, pages: 7 }]);
 });

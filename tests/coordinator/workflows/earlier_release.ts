@@ -8,14 +8,20 @@ import { WORKFLOW_VERSION } from "../../../lib/client/workers/work_options.ts";
 import { configureWorkMethod, storeStepsMethod } from "../../../lib/protocol/mod.ts";
 
 /** Stores exactly the given settings, without the defaults that this release gives a queue. */
-export async function storeSettings(client, group: string, settings): Promise<void> {
+export async function storeSettings(
+  client,
+  group: string,
+  settings,
+  defaultKeepResultsMs = 3_600_000,
+): Promise<void> {
   const fields = settingsRequestOf(group, { ...settings, topics: [group] });
-  const request = { group, ...fields, ifMissing: false, defaultKeepResultsMs: 3_600_000 };
+  const request = { group, ...fields, ifMissing: false, defaultKeepResultsMs };
   await callCoordinatorOf(client, group, configureWorkMethod, request, 15_000);
 }
 
+/** An operator's request has no default for results, unlike a worker's. */
 export function switchStepsOff(client, group: string): Promise<void> {
-  return storeSettings(client, group, { steps: false });
+  return storeSettings(client, group, { steps: false }, 0);
 }
 
 /**
