@@ -114,7 +114,7 @@ Deno.test("a refusal names the obstacle and changes nothing, and a whole family 
   for (
     const [only, code, text] of [
       [["albums", "photos", "mail"], "topic_exists", "stop the programs that add to it"],
-      [["male"], "no_such_topic", "It has albums, mail and photos"],
+      [["male"], "no_such_topic", "It has albums, albums.history, albums.history.logs, mail, "],
       [["male"], "no_such_topic", "from before the deletion; this one was taken at 20"],
       [["mail"], "topic_exists", "deletes a queue's history too"],
       [["albums"], "invalid_argument", "jobs of albums have children in photos"],

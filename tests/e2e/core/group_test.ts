@@ -117,11 +117,12 @@ test("deleting a work group names the topics of its history", async ({ cluster, 
   assertStringIncludes(stderr, ` && trilog topic delete ${history}.logs --bootstrap `);
 });
 
-test("a queue is deleted whole, or its topic with its history, but never its group alone", async ({ cluster, topic }) => {
+test("a queue is deleted whole, or its topic with its history, but never its group alone", async ({ harness, cluster, topic }) => {
   const topics = async () => (await cluster.runOk(["topic", "list"])).stdout;
   const createQueue = async () => {
     await cluster.createTopic(topic);
-    await cluster.runOk(["work", topic, "--group", topic, "--idle", "1ms", "--", "true"]);
+    const flags = ["--group", topic, "--idle", "1ms", "--bootstrap", cluster.bootstrap];
+    await harness.runOk(["work", topic, ...flags, "--", "true"]);
     assertStringIncludes(await topics(), `${topic}.history.logs`);
   };
   await createQueue();

@@ -48,6 +48,6 @@ processes.test("the commands show versions and obstacles, and say what they leav
   const worker = harness.start(
     ...words(`work orders --group orders --bootstrap ${cluster.bootstrap} -- true`),
   );
-  await worker.line("stderr", /wait for a worker with version 3 or higher/);
+  await worker.line("stderr", /have begun their steps, which this worker cannot replay/);
   assertEquals((await json("job show orders orders/0/5")).obstacle.kind, "postponed");
 });

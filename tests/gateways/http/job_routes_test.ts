@@ -61,7 +61,7 @@ Deno.test("a group is created, changed, paused, resumed and deleted", () =>
       ...{ retries: 5, backoff_seconds: 1.1, longest_backoff_seconds: 60, lease_seconds: 10 },
       ...{ dead_letters: "dead", ordered: true, timeout_seconds: 300, keep_dead_seconds: 3_600 },
       ...{ rate: { limit: 100, period_seconds: 0.5 }, concurrency: 20, keep_results_seconds: 60 },
-      ...{ steps: true, workflow: true, outcomes: "dead", early_delivery: false },
+      ...{ steps: true, workflow: true, outcomes: "dead" },
       ...{ per_key: null, debounce: null, history: null },
     };
     const created = await world.ok(`PUT ${GROUP}`, { topics: ["mail"], ...settings });
