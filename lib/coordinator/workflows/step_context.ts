@@ -6,6 +6,7 @@ import type { FailureLog } from "../jobs/failures/failure_log.ts";
 import type { CoordinatorOutbox } from "./outbox/outbox.ts";
 import type { ResultTable } from "../jobs/results/result_table.ts";
 import type { Change, ChangeKind } from "../jobs/table/changes.ts";
+import { hasBegun } from "./job_record.ts";
 import type { RecordTable } from "./record_table.ts";
 import type { ServerLimits } from "../../base/server_limits.ts";
 import type { LogMs } from "../../base/time/time_kinds.ts";
@@ -71,6 +72,16 @@ export function leasedJobOf(
 
 export function hasSteps(state: Pick<StepState, "group">, group: string): boolean {
   return state.group(group)?.settings.steps ?? false;
+}
+
+/** Returns whether a full disk may omit the value of a job, so that its queue can go on freeing space. */
+export function mayOmitValue(
+  state: Pick<StepState, "group" | "records">,
+  group: string,
+  { sharePartition, offset }: Omit<Delivery, "delivery">,
+): boolean {
+  const record = state.records.get(sharePartition, offset);
+  return !state.group(group)?.settings.outcomes && !record?.link && !hasBegun(record);
 }
 
 export function isUnfinished({ table }: SharePartition, offset: number): boolean {

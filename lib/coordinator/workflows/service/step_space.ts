@@ -6,6 +6,7 @@
 
 import { bytesOfAllSent, type WorkRequest } from "../../../protocol/mod.ts";
 import type { CoordinatorPartition } from "../../coordinator_partition.ts";
+import { mayOmitValue } from "../step_context.ts";
 
 /** A bound for what a step, an outcome or a notice stores besides its value and its messages. */
 export const FIELD_BYTES = 400;
@@ -88,7 +89,7 @@ export function bytesOfValue(value: string | null | undefined): number {
   return 3 * (value?.length ?? 0);
 }
 
-/** Returns the size of what the completions in a worker's request add to a group with steps. */
+/** Returns the size of what the completions in a worker's request add and cannot omit. */
 function bytesOfCompletions(
   { machine }: CoordinatorPartition,
   { group, results }: WorkRequest,
@@ -96,9 +97,9 @@ function bytesOfCompletions(
   const settings = machine.group(group)?.settings;
   if (!settings?.steps) return 0;
   const outcomeBytes = settings.outcomes === null ? 0 : FIELD_BYTES;
-  return results.filter(({ outcome }) => outcome === "done").reduce(
-    (sum, { completion }) =>
-      sum + outcomeBytes + bytesOfValue(completion?.value) + bytesOfAllSent(completion?.messages),
-    0,
-  );
+  return results.filter(({ outcome }) => outcome === "done").reduce((sum, result) => {
+    const { value, messages } = result.completion ?? {};
+    const isKept = value != null && !mayOmitValue(machine, group, result);
+    return sum + outcomeBytes + (isKept ? bytesOfValue(value) : 0) + bytesOfAllSent(messages);
+  }, 0);
 }
