@@ -29,7 +29,7 @@ async function start(budgets, shares, prepare?) {
   /** Runs jobs one at a time, and returns their handles. */
   const runJobs = (name, count) =>
     cluster.settle((async () => {
-      const queue = client.queue(name);
+      const queue = client.queue(name, { history: false });
       const worker = queue.process(() => RESULT);
       const jobs = await queue.addMany(Array.from({ length: count }, (_, data) => ({ data })));
       while ((await queue.counts()).completed < count) await sleep(cluster.program.clock, 100);
@@ -254,7 +254,6 @@ Deno.test("a full process refuses new jobs, while running ones finish", async ()
   const { bytes, prepare } = fakeProcesses();
   const { cluster, client, machines: [machine], findings } = await start(
     [256 * MIB],
-    undefined,
     undefined,
     prepare,
   );

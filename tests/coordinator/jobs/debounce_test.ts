@@ -127,6 +127,7 @@ Deno.test("jobs of any producer are superseded while there is no worker, also in
   onOneServer(async ({ client, wait }) => {
     const queue = client.queue("q", { debounce: { quietMs: 500, longestMs: 1_000 } });
     await queue.add("other", { key: "other" });
+    await client.alterTopic("q", { holdIds: false });
     const request = {
       requestId: "grow",
       name: "q",

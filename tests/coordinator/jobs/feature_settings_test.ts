@@ -42,12 +42,13 @@ async function startWorker(world: World, options: object): Promise<void> {
   await world.settle(worker.stop());
 }
 
-Deno.test("a release that does not declare a setting keeps it, and null removes it", async () => {
+Deno.test("a release that omits a setting keeps only the history, and null removes it", async () => {
   const world = await World.start(1);
   await startWorker(world, { perKey: PER_KEY, history: true });
   const history = { ...HISTORY, keepMs: 7 * DAY_MS, keepBytes: 2 ** 30 };
   await startWorker(world, { retries: 3 });
-  assertEquals(await featuresOf(world), { perKey: PER_KEY, history });
+  assertEquals(await featuresOf(world), { history });
+  await startWorker(world, { perKey: PER_KEY });
   const mail = world.client.queue("mail", { perKey: null, history: false });
   await world.settle(mail.configure((await world.settle(mail.describe())).settings));
   assertEquals(await featuresOf(world), { perKey: PER_KEY, history });
@@ -65,12 +66,18 @@ Deno.test("the order ends with the debouncing, unless it was asked for", async (
     for (const options of releases) await startWorker(one, options);
     return (await one.settle(one.client.jobs("mail").describe())).settings.ordered;
   };
-  assertEquals(await isOrderedAfter(world, {}, on, on, { retries: 3 }), true);
+  assertEquals(await isOrderedAfter(world, {}, on, on, { ...on, retries: 3 }), true);
   const restored = await World.restored(await world.backUp());
   assertEquals(await isOrderedAfter(restored, off), false);
   assertEquals(await isOrderedAfter(world, { ...off, perKey: { fair: true } }), false);
-  assertEquals(await isOrderedAfter(world, { ...on, perKey: null }, { ordered: true }, off), true);
-  assertEquals(await isOrderedAfter(world, on, off), true);
+  assertEquals(
+    await isOrderedAfter(world, { ...on, perKey: null }, { ...on, ordered: true }, {
+      ...off,
+      ordered: true,
+    }),
+    true,
+  );
+  assertEquals(await isOrderedAfter(world, on, off), false);
 });
 
 Deno.test("unsupported combinations are refused with their reasons, and create no topic", async () => {
@@ -184,12 +191,12 @@ Deno.test("a flag of trilog group set changes only its part of a setting", async
   const world = await World.start(1);
   await world.createTopic("mail");
   const group = world.client.jobs("mail");
+  await world.settle(group.configure({ topics: ["mail"], history: false, timeoutMs: 0 }));
   const set = async (flags: object) => {
     const options = await world.settle(featureOptionsOf(flags as never, group));
     await world.settle(group.configure({ topics: ["mail"], ...options }));
-    return settingsLines("mail", ["mail"], (await world.settle(group.describe())).settings).slice(
-      1,
-    );
+    const { settings } = await world.settle(group.describe());
+    return settingsLines("mail", ["mail"], settings, []).slice(1);
   };
   assertEquals(await set({ keyRate: "unlimited" }), []);
   await set({ keyRate: "10/1s", history: "old", historyInputs: "omit" });

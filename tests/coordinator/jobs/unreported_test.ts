@@ -2,6 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
+import { UNCHANGED_SETTINGS } from "../../../lib/protocol/jobs/work.ts";
 import { HandlerWorld } from "./handler_world.ts";
 import { ask, filled, offsetsOf, TAKE, TestWorker, type WorkWorld } from "./work_world.ts";
 
@@ -32,7 +33,9 @@ const WAYS_TO_LOSE_A_RESPONSE = {
   "an entry with an unknown outcome": async (world: WorkWorld, worker: string) => {
     await world.counts();
     world.fault = () => "unanswered";
-    await world.settle(world.call(worker, TAKE).catch(() => {}));
+    await world.settle(
+      world.call(worker, { ...TAKE, settings: UNCHANGED_SETTINGS }).catch(() => {}),
+    );
     world.fault = () => "none";
   },
 };

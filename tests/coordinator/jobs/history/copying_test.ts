@@ -193,8 +193,11 @@ Deno.test("jobs continue without their history's topic, and a new one begins wit
     await runAll(queue, ["first"]);
     await awaitHistory(client, hasEntries(1));
     await client.deleteTopic("q.history");
-    // A worker that names the history would create its topic again.
-    await runAll(client.queue("q"), ["skipped"]);
+    // A queue's worker would create the topic of the history again.
+    await client.enqueue("q", "1", { id: "skipped" });
+    const worker = client.process("q", { group: "q" }, () => {});
+    await wait(1_000);
+    await worker.stop();
     await wait(2_000);
     await client.createTopic("q.history");
     await awaitHistory(client, ({ gaps }) => gaps.length > 0);
@@ -247,7 +250,7 @@ Deno.test("a restore has one gap, even if several passes find it", async () => {
 
 Deno.test("a search after a restore still finds the jobs from before the history began", async () => {
   const world = await World.start(1, { managers: 1, brokers: 1 });
-  await world.settle(runAll(world.client.queue("q"), ["a", "b"]));
+  await world.settle(runAll(world.client.queue("q", { history: false }), ["a", "b"]));
   await world.settle(runAll(world.client.queue("q", { history: true }), ["c"]));
   await world.settle(awaitHistory(world.client, hasEntries(1)));
   const search = async (one: World) => {

@@ -152,6 +152,7 @@ Deno.test("a stored step that a rollback has removed delays no line after the jo
     let runs = 0;
     const worker = queue.process(async (job) => {
       if ((runs += 1) === 1) await job.step("removed", () => 1);
+      else job.waive("removed");
       job.log("before");
       await job.sleep("rest", 1_000);
       job.log("after");
@@ -169,7 +170,7 @@ Deno.test("a worker prints lines until a history is set, and survives the loss o
   scenario(async ({ client, wait }) => {
     const printed: string[] = [];
     console.error = (...parts) => printed.push(parts.at(-1));
-    const queue = client.queue("q");
+    const queue = client.queue("q", { history: false });
     const worker = queue.process((job) => job.log("line\x07", job.data));
     const run = async (data: number) => void await (await queue.add(data)).result();
     await run(0);

@@ -48,7 +48,7 @@ Deno.test("a job's history is complete as soon as its result is, and outlasts it
 
 Deno.test("a dead job has a history too, and a finished one without a topic says what it lacks", () =>
   scenario(async ({ client }) => {
-    const queue = client.queue("q", { ...OPTIONS, history: undefined });
+    const queue = client.queue("q", { ...OPTIONS, history: false });
     const worker = queue.process(handle);
     const [dead, done] = await queue.addMany([{ data: { order: 0 } }, { data: { order: 1 } }]);
     await failure(dead.result(), "job_failed");

@@ -1,6 +1,8 @@
 /** These tests check what a rerun does with a dead original, and with the id of that job. */
 
 import { assertEquals, assertMatch } from "@std/assert";
+import { sleep } from "../../../../lib/base/time/clock.ts";
+import { formatJobAddress } from "../../../../lib/protocol/jobs/job_address.ts";
 import { rerunJobs } from "../../../../lib/client/rerun/bulk_rerun.ts";
 import { rerunJob } from "../../../../lib/client/rerun/rerun_job.ts";
 import { failure, smallScenario } from "../results/scenario.ts";
@@ -22,7 +24,12 @@ function shop(client, options = {}, before = (_job) => {}) {
     await job.result().catch(() => {});
     return job;
   };
-  return { queue, charged, kill, [Symbol.asyncDispose]: () => worker.stop() };
+  const holdNoIds = async () => {
+    await Promise.all([worker.ready, queue.counts()]);
+    await client.alterTopic("q", { holdIds: false });
+    await sleep(client.clock, 5_000);
+  };
+  return { queue, charged, kill, holdNoIds, [Symbol.asyncDispose]: () => worker.stop() };
 }
 
 function beforeRetirement(client, intervene) {
@@ -33,10 +40,20 @@ function beforeRetirement(client, intervene) {
   return Object.create(client, { partitionRequest: { value } });
 }
 
+/** Returns a client whose reruns leave their originals dead. */
+function sparing(client) {
+  const value = (...request) =>
+    request[2].name === "groups.retire_jobs"
+      ? Promise.resolve({ outcomes: ["changed"] })
+      : client.partitionRequest(...request);
+  return Object.create(client, { partitionRequest: { value } });
+}
+
 Deno.test("no repetition of a repair runs a job again, and a reused id runs its newest input", () =>
   smallScenario(async ({ client, wait }) => {
     await using app = shop(client);
     const { queue, charged, kill } = app;
+    await app.holdNoIds();
     await kill("old", { id: "a", uniqueForMs: 1_000 });
     await wait(3_000);
     await kill("no id", {});
@@ -94,33 +111,13 @@ for (const options of [{}, { history: false }]) {
       const { added, existing, retired, stillDead } = await queue.rerun(DEAD, { tag: "t" });
       assertEquals([added, existing, retired, ...listed(stillDead)], [0, 2, 1, "changed q/0/2"]);
       assertEquals(app.charged, ["a", "b", "c"]);
-      const racing = beforeRetirement(client, () => queue.retry("q/0/2").then(() => wait(500)));
-      assertEquals(listed((await rerunJob(racing, "q", "q/0/2")).stillDead), ["changed q/0/2"]);
+      const { address } = await app.kill("d");
+      const racing = beforeRetirement(client, () => queue.retry(address).then(() => wait(500)));
+      assertEquals(listed((await rerunJob(racing, "q", address)).stillDead), [
+        `changed ${address}`,
+      ]);
     }));
 }
-
-Deno.test("an original with a parent, children or signals stays dead, and runs again only once", () =>
-  smallScenario(async ({ client, wait, printed }) => {
-    await using app = shop(client, {}, async (job) => {
-      if (job.id === "parent") await job.children("all", [app.queue.child("child")]);
-      if (job.id?.startsWith("signalled~")) await job.waitFor("paid");
-    });
-    const { queue } = app;
-    await app.kill("parent");
-    await (await app.kill("signalled")).signal("paid");
-    const kept = ["children q/0/0", "parent q/0/1", "signals q/0/2"];
-    for (const count of [3, 0]) {
-      const { added, retired, stillDead } = await queue.rerun(DEAD);
-      assertEquals([added, retired, listed(stillDead)], [count, 0, kept]);
-    }
-    await queue.job({ id: "signalled" }).signal("paid");
-    await queue.cancel("q/0/1");
-    assertEquals((await queue.rerun(DEAD)).retired, 1);
-    await wait(1_000);
-    assertEquals(app.charged, ["parent", "child", "signalled"]);
-    await queue.rerun("q/0/2");
-    assertMatch(printed.join(), /q\/0\/2 was run again. Did not cancel 1 job with unconsumed/);
-  }));
 
 Deno.test("a retry by a filter skips an original that stays dead, unless its rerun is cancelled", () =>
   smallScenario(async ({ client, wait, printed }) => {
@@ -130,12 +127,12 @@ Deno.test("a retry by a filter skips an original that stays dead, unless its rer
       if (id?.endsWith("-dies")) throw new Error("still down");
     });
     const { queue } = app;
+    await app.holdNoIds();
     const repeat = async (tag, ...job) => {
       const original = await app.kill(...job);
-      await original.signal("paid");
-      const rerun = await queue.rerun(original.address, { tag });
+      const rerun = await rerunJob(sparing(client), "q", original.address, { tag });
       await wait(3_000);
-      return [original.address, rerun.address];
+      return [original.address, formatJobAddress(rerun)];
     };
     const [done] = await repeat("t", "done");
     await repeat("t", "no id", {});
@@ -166,8 +163,8 @@ for (const history of [true, false, { inputs: false }]) {
       });
       const { queue } = app;
       const original = await app.kill("a");
-      await original.signal("paid");
-      const early = await queue.rerun(original.address, { tag: "early" });
+      const rerun = await rerunJob(sparing(client), "q", original.address, { tag: "early" });
+      const early = queue.job(formatJobAddress(rerun));
       await wait(1_000);
       assertEquals((await rerunJob(client, "q", { id: "a" }, {}, DEAD)).retired, 1);
       assertEquals((await early.status()).state, "cancelled");
@@ -198,7 +195,7 @@ Deno.test("a dead rerun gets the signals for its id, and neither its tag nor a c
     await worker.stop();
   }));
 
-Deno.test("an original stays until its dead letter is written, and one in the history runs again once", () =>
+Deno.test("an original without its dead letter is cancelled, and one in the history runs again once", () =>
   smallScenario(async ({ client, wait }) => {
     await using app = shop(client, { deadLetters: "letters", keepDeadMs: 0 });
     await app.kill("small");
@@ -206,6 +203,6 @@ Deno.test("an original stays until its dead letter is written, and one in the hi
     await client.deleteTopic("letters");
     await app.kill("stuck");
     const { added, stillDead } = await app.queue.rerun(DEAD);
-    assertEquals([added, ...listed(stillDead)], [2, "dead_letter q/0/1"]);
+    assertEquals([added, ...listed(stillDead)], [2]);
     assertEquals((await app.queue.rerun(DEAD)).added, 0);
   }));

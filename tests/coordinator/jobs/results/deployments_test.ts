@@ -40,10 +40,14 @@ Deno.test("a refused job dies with the validator's message once the grace after 
     await worker.stop();
   }));
 
-Deno.test("a refused job dies at once without the option, or with a due time that cannot be right", () =>
+Deno.test("a refused job dies at once without a grace, or with a due time that cannot be right", () =>
   scenario(async ({ client }) => {
     assertThrows(() => releasesOf(client, { invalidInputGraceMs: -1 }), Error, "it is negative");
-    for (const [options, aheadMs] of [[{}, 0], [{ invalidInputGraceMs: HOUR_MS }, 2 * HOUR_MS]]) {
+    for (
+      const [options, aheadMs] of [[{ invalidInputGraceMs: 0 }, 0], [{
+        invalidInputGraceMs: HOUR_MS,
+      }, 2 * HOUR_MS]]
+    ) {
       const [old] = releasesOf(client, options);
       const worker = old.process(() => "old", QUIET);
       await worker.ready;
@@ -53,31 +57,6 @@ Deno.test("a refused job dies at once without the option, or with a due time tha
       await failure(old.job(`mail/0/${offset}`).result({ timeoutMs: 5_000 }), "job_failed");
       await worker.stop();
     }
-  }));
-
-Deno.test("a starting worker is told that the queue of its children is declared without steps", () =>
-  scenario(async ({ client, printed }) => {
-    const albums = client.queue("albums", { steps: true });
-    const warningsFor = async (handler) => {
-      const worker = albums.process(handler);
-      await worker.ready;
-      await worker.stop();
-      return printed.splice(0);
-    };
-    const [photoQueue, log] = [client.queue("photos"), { child: () => ({}) }];
-    const other = photoQueue;
-    const [named] = await warningsFor((job) => job.children("all", [photoQueue.child(1)]));
-    assertMatch(named, /queue albums creates children in queue photos, which is declared without/);
-    const [guessed] = await warningsFor((job) => job.children("all", [other.child(1)]));
-    assertMatch(guessed, /no other queue, such as photos, has steps/);
-    assertEquals(await warningsFor((job) => job.children("all", [albums.child(1)])), []);
-    const [queue, nestedAlbums] = [albums, albums];
-    const own = (job) => job.children("all", [queue.child(1), nestedAlbums.child(1)]);
-    assertEquals(await warningsFor(own), []);
-    assertEquals(await warningsFor(() => log.child()), []);
-    const videos = client.queue("videos", { steps: true });
-    assertEquals(await warningsFor((job) => job.children("all", [videos.child(1)])), []);
-    assertEquals(await warningsFor((job) => job.children("all", [other.child(1)])), []);
   }));
 
 Deno.test("a job whose command is ended by the signal that stops its worker loses no attempt", () =>

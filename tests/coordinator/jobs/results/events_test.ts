@@ -32,13 +32,12 @@ Deno.test("each subscription gets the events since its creation, with its own st
       }, options),
       audit.process((job) => {
         keys.set("audit", job.idempotencyKey);
-        return job.data === 1 ? "audited" : job.step("save", () => 1);
+        return job.data === 1 ? "audited" : Promise.reject(new Error("no ledger"));
       }, options),
     ];
     assertEquals(await audit.job({ id: "1" }).result(), "audited");
     await failure(receipt.job({ id: "1" }).result(), "forgotten", "older than paid.receipt");
-    const advice = "Pass steps: true to event.subscription";
-    await failure(audit.job({ id: "2" }).result(), "job_failed", advice);
+    await failure(audit.job({ id: "2" }).result(), "job_failed", "no ledger");
     await receipt.job({ id: "2" }).signal("opened", "yes");
     assertEquals(await receipt.job({ id: "2" }).result(), "yes");
     assertNotEquals(keys.get("receipt"), keys.get("audit"));
@@ -100,6 +99,7 @@ Deno.test("an added partition is read by earlier subscriptions from its start, a
     const paid = client.event("paid");
     const early = paid.subscription("early");
     await paid.create();
+    await client.alterTopic("paid", { holdIds: false });
     await client.alterTopic("paid", { partitions: 4 });
     await client.latestMetadata();
     for (const id of "123456") await paid.publish(id, { id });
@@ -165,7 +165,7 @@ Deno.test("create reports a missing permission for a subscription, and publish i
     await failure(web.create(), "not_authorized");
     assertEquals((await web.publish(1)).address, "paid/0/0");
     const { client } = await cluster.addUser("mailer", "consume paid");
-    await client.event("paid").subscription("receipt").create();
+    await client.event("paid").subscription("receipt", { history: false }).create();
     assertEquals((await client.jobs("paid.receipt").describe()).topics, ["paid"]);
     await cluster.root.client.event("paid").subscription("stock", { history: true }).create();
     const stock = (await cluster.addUser("owner", "admin paid")).client.event("paid")
@@ -213,7 +213,10 @@ Deno.test("job.send creates a declared event and its subscriptions, also after a
     const orders = client.queue("orders", { steps: true, backoffMs: 500 });
     const worker = orders.process(async (job) => {
       await job.step("start", ({ send }) => send("started", job.data));
-      await job.save("page", 1, { messages: [{ topic: "saved", value: job.data }] });
+      await job.step(
+        "pages",
+        () => job.save("page", 1, { messages: [{ topic: "saved", value: job.data }] }),
+      );
       job.send("paid", job.data);
       return job.attempt;
     }, { onError() {} });

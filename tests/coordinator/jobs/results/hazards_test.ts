@@ -54,7 +54,7 @@ Deno.test("large results do not stop the jobs of a full disk, and their waiters 
   for (let at = 0; at < 24; at += 1) {
     await cluster.settle(client.enqueue("ballast", new Uint8Array(128 * 1024)));
   }
-  const queue = client.queue("q");
+  const queue = client.queue("q", { history: false });
   const jobs = await cluster.settle(
     queue.addMany(Array.from({ length: 60 }, (_, data) => ({ data }))),
   );
@@ -92,7 +92,7 @@ Deno.test("the messages of an SQS queue have results and timings", async () => {
 
 Deno.test("after a time step, the expiry of older results spares the earliest backdated ones", async () => {
   const { cluster, client, server } = await startServer();
-  const queue = client.queue("q", { keepResultsMs: 2 * HOUR_MS });
+  const queue = client.queue("q", { keepResultsMs: 2 * HOUR_MS, history: false });
   queue.process(({ data }) => data);
   const run = (data) => cluster.settle(queue.add(data).then((job) => job.result()));
   await run("older");

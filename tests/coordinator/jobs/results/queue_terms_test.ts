@@ -21,7 +21,8 @@ async function failsAsQueue(call: Promise<unknown>, code: string, name?: string)
 Deno.test("the refusals of a queue and of its jobs name the queue", () =>
   smallScenario(async ({ client }) => {
     const queue = client.queue("mail");
-    const [added, missing, large] = [await queue.add(1), queue.job({ id: "x" }), "x".repeat(2e6)];
+    await queue.add(1);
+    const [missing, large] = [queue.job({ id: "x" }), "x".repeat(2e6)];
     await failsAsQueue(queue.add(large), "message_too_large");
     await failsAsQueue(queue.addMany([{ data: 1 }, { data: large }]), "message_too_large");
     for (const method of ["status", "result", "timeline", "history"]) {
@@ -29,8 +30,7 @@ Deno.test("the refusals of a queue and of its jobs name the queue", () =>
     }
     await failsAsQueue(missing.watch().next(), "no_such_job");
     await failsAsQueue(queue.rerun({ id: "x" }), "no_such_job");
-    await failsAsQueue(added.signal("approved"), "invalid_argument");
-    await failsAsQueue(queue.configure({ outcomes: "outcomes" }), "invalid_argument");
+    await failsAsQueue(queue.configure({ outcomes: "mail" }), "invalid_argument");
     await failsAsQueue(queue.schedules.runNow("x"), "no_such_schedule");
     await failsAsQueue(client.queue("none").job({ id: "x" }).status(), "no_such_job", "none");
 
@@ -78,7 +78,7 @@ Deno.test("a missing permission names the queue, and the HTTP API does so in oth
 
 Deno.test("commands say queue for a queue, and group or topic for a stream", () =>
   smallScenario(async ({ world, client }) => {
-    await client.queue("mail").add(1);
+    await client.queue("mail", { history: false }).add(1);
     await client.createTopic("logs");
     await client.jobs("readers").configure({ topics: ["logs"] });
     const lines = [

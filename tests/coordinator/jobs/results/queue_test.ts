@@ -18,7 +18,11 @@ Deno.test("a queue is created on first use, and only a worker or configure chang
     };
     const job = await client.queue("mail", { retries: 3 }).add("hello", { headers: { to: "a" } });
     assertEquals(JSON.stringify(job), '{"address":"mail/0/0","duplicate":false}');
-    assertEquals((await client.listTopics()).map(({ untilDone }) => untilDone), [true]);
+    assertEquals((await client.listTopics()).map(({ name, untilDone }) => [name, untilDone]), [
+      ["mail", true],
+      ["mail.history", false],
+      ["mail.history.logs", false],
+    ]);
     await client.queue("mail", { retries: 9, keepResultsMs: 5 }).add("older deployment");
     assertEquals(await settings(), [3, HOUR_MS]);
     const queue = client.queue("mail", { retries: 4 });
@@ -39,7 +43,7 @@ Deno.test("validators refuse input in add, make invalid jobs dead, and convert v
   scenario(async ({ client, printed }) => {
     const input = schema((value) => typeof value?.n === "number" ? value.n : undefined);
     const output = schema((value) => value > 0 ? `#${value}` : undefined);
-    const queue = client.queue("double", { input, output });
+    const queue = client.queue("double", { input, output, invalidInputGraceMs: 0 });
     await failure(queue.add({ n: "1" }), "invalid_argument", "n: is wrong");
     await failure(queue.addMany([{ data: { n: 1 } }, { data: {} }]), "invalid_argument", "index 1");
     await failure(queue.schedules.set("s", { cron: "@daily", data: {} }), "invalid_argument");
@@ -195,7 +199,7 @@ Deno.test("a result that cannot be stored makes its job dead, unless results are
       );
       if (keepResultsMs === 0) {
         await failure(none.result(), "results_not_kept", "keepResultsMs");
-        assertEquals((await Array.fromAsync(big.watch())).at(-1).state, "forgotten");
+        assertEquals((await Array.fromAsync(big.watch())).at(-1).state, "done");
       } else {
         assertEquals([await largest.result(), await none.result()], [values.largest, undefined]);
         await failure(large.result(), "job_failed", "larger than the limit of 65536 bytes");
@@ -257,7 +261,7 @@ Deno.test("a web server that may not create the group follows its job before a w
     assertEquals((await job.status()).state, "unscanned");
     const result = job.result();
     const { client } = await cluster.addUser("worker", "consume orders");
-    const worker = client.queue("orders").process(() => "ok");
+    const worker = client.queue("orders", { history: false }).process(() => "ok");
     assertEquals(await result, "ok");
     await worker.stop();
   }));

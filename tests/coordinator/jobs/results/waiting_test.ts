@@ -66,7 +66,10 @@ Deno.test("an id finds its newest job after the topic has forgotten the id", () 
   scenario(async ({ client, wait }) => {
     const queue = client.queue("q");
     const byId = queue.job({ id: "\uFEFFid" });
+    await queue.counts();
     for (const data of ["first", "second"]) {
+      await client.alterTopic("q", { holdIds: false });
+      await wait(3_500);
       await queue.add(data, { id: "\uFEFFid", uniqueForMs: 100 });
       await wait(3_500);
       assertEquals((await byId.status()).state, "ready");
@@ -137,7 +140,7 @@ Deno.test("a caller that waits is answered even if the result expires at once", 
 
 Deno.test("a wait ends when its queue is deleted, or stops keeping results", () =>
   scenario(async ({ client, wait }) => {
-    const queue = client.queue("q");
+    const queue = client.queue("q", { history: false });
     const job = await queue.add(1);
     const unkept = failure(job.result(), "results_not_kept");
     await wait(200);

@@ -81,7 +81,7 @@ Deno.test("the command prints no control character of a job, as a table or as JS
       [{ id: text, key: text, data: text }],
       () => text,
     );
-    await client.queue("plain", { keepResultsMs: 0 }).add(1);
+    await client.queue("plain", { history: false, keepResultsMs: 1 }).add(1);
     const table = await runSearch(world, "--since", "2h", "--text", "2j");
     assertMatch(table.stdout, /^GROUP .*\nq +q\/0\/0 +done +1 .*\n$/);
     assertMatch(table.stderr, /warning: Queue plain has no history/);

@@ -24,7 +24,7 @@ const kindsOf = ({ omissions }) => omissions.map(({ queue, kind }) => `${queue} 
 
 Deno.test("each filter finds jobs in every state, with and without a history", () =>
   scenario(async ({ client, wait }) => {
-    for (const history of [true, undefined]) {
+    for (const history of [true, false]) {
       const queue = client.queue(history ? "kept" : "plain", { history, backoffMs: 10 });
       const search = searchOf(queue);
       const { promise: released, resolve: release } = Promise.withResolvers<void>();
@@ -182,6 +182,7 @@ Deno.test("a job is found in a partition that has just been added", () =>
   scenario(async ({ client }) => {
     const queue = client.queue("q");
     await queue.counts();
+    await client.alterTopic("q", { holdIds: false });
     const request = {
       requestId: "grow",
       name: "q",
@@ -252,7 +253,7 @@ Deno.test("a search says what retention has removed", () =>
     const kept = client.queue("kept", { history: true });
     await kept.counts();
     await client.alterTopic("kept.history", { retentionBytes: 300_000 });
-    const plain = client.queue("plain");
+    const plain = client.queue("plain", { history: false });
     for (const job of jobs) await runAll(kept, [job]);
     await runAll(plain, jobs);
     await runAll(plain, ["last"]);
@@ -274,10 +275,12 @@ Deno.test("a search says what retention has removed", () =>
 Deno.test("a queue without a history reports only a period in which it has had jobs", () =>
   smallScenario(async ({ client, wait }) => {
     const kindsIn = async (name: string) => kindsOf(await searchOf(client.jobs(name))());
-    await runAll(client.queue("young", { keepResultsMs: 5_000 }), ["a"]);
+    await runAll(client.queue("young", { keepResultsMs: 5_000, history: false }), ["a"]);
     assertEquals(await kindsIn("young"), []);
-    const late = client.queue("late", { keepResultsMs: 0 });
-    await late.cancel((await late.add("a")).address);
+    // Only a group without steps keeps no outcomes at all.
+    await client.createTopic("t");
+    await client.jobs("late").configure({ topics: ["t"] });
+    await client.jobs("late").cancel((await client.enqueue("t", "a")).address);
     const finishedMs = client.clock.wallMs();
     await wait(6_000);
     assertEquals(await kindsIn("young"), ["young no_history"]);
@@ -288,6 +291,7 @@ Deno.test("a queue without a history reports only a period in which it has had j
 
 Deno.test("jobs from before a history are found once while their results last, and then reported", () =>
   smallScenario(async ({ client, wait }) => {
+    await client.queue("q", { history: false }).counts();
     const queue = client.queue("q");
     const outline = async (filter?) => {
       const found = await searchOf(queue)(filter);
@@ -312,7 +316,7 @@ Deno.test("jobs from before a history are found once while their results last, a
     await runWith({ topic: "other" }, "third");
     assertEquals(await outline(), [["third"], ["q no_history"]]);
 
-    await client.queue("fresh").add(1);
+    await client.queue("fresh", { history: false }).add(1);
     await client.jobs("fresh").configure({ history: true });
     assertEquals(kindsOf(await searchOf(client.jobs("fresh"))()), []);
   }));
