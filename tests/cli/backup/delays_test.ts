@@ -14,7 +14,7 @@ const PROMISED_MS = 2_000;
 async function startLoad(world: World) {
   const { client } = world;
   await world.createTopic("out");
-  const job = await world.settle(client.queue("jobs", { steps: true, partitions: 1 }).add("job"));
+  const job = await world.settle(client.queue("jobs", { history: false }).add("job"));
   let isStopped = false;
   const repeat = async (request: (count: number) => Promise<unknown>) => {
     let longestMs = 0;

@@ -15,6 +15,13 @@ const rangeOf = (world: World) => world.cluster.deployment.metadata.offsetRange;
 const add = async (world: World, queue: string, options = {}) =>
   (await world.settle(world.client.queue(queue, { partitions: 1 }).add("job", options))).address;
 
+/** The queue has unfinished jobs, so it must stop holding their ids first. */
+async function addPartition(client): Promise<void> {
+  await client.alterTopic("mail", { holdIds: false });
+  await client.alterTopic("mail", { partitions: 2 });
+  await client.refresh();
+}
+
 Deno.test("no address is given twice, whatever the backup lacks and however often it is restored", async () => {
   const world = await World.start(1, ONE_SERVER);
   const addresses = [await add(world, "mail")];
@@ -22,7 +29,7 @@ Deno.test("no address is given twice, whatever the backup lacks and however ofte
   const use = async () => {
     const { client } = world;
     addresses.push(await add(world, "mail"), await add(world, "late"));
-    await world.settle(client.alterTopic("mail", { partitions: 2 }).then(() => client.refresh()));
+    await world.settle(addPartition(client));
     const { offset } = await world.settle(
       client.producer().send("mail", { partition: 1, value: "1" }),
     );
@@ -64,7 +71,7 @@ Deno.test("a consumer group reads a partition that is added to a queue after a r
   const losses = [];
   const consumer = client.consumer("readers", ["mail"], { onLoss: (loss) => losses.push(loss) });
   await world.settle(consumer.next());
-  await world.settle(client.alterTopic("mail", { partitions: 2 }).then(() => client.refresh()));
+  await world.settle(addPartition(client));
   await world.settle(client.producer().send("mail", { partition: 1, value: "1" }));
   const { partition, offset } = await world.settle(consumer.next());
   assertEquals([partition, offset, losses], [1, rangeOf(world) * 1e12, []]);
@@ -107,12 +114,14 @@ Deno.test("a resumed restore moves to another range if another restore has finis
 
 Deno.test("the ids below the cut survive an interrupted restore, and expire at their dates", async () => {
   const world = await World.start(4, ONE_SERVER);
+  // A queue would hold the ids of its unfinished jobs beyond their dates.
+  await world.settle(world.client.createTopic("orders", { untilDone: true }));
+  await world.settle(world.client.jobs("packers").configure({ topics: ["orders"] }));
   const addAll = async (ids) => {
     const addresses = [];
     for (const id of ids) {
-      addresses.push(
-        await add(world, "orders", { id, uniqueForMs: id === "brief" ? 40_000 : 1e7 }),
-      );
+      const options = { id, uniqueForMs: id === "brief" ? 40_000 : 1e7 };
+      addresses.push((await world.settle(world.client.enqueue("orders", "job", options))).address);
     }
     return addresses;
   };
@@ -125,7 +134,7 @@ Deno.test("the ids below the cut survive an interrupted restore, and expire at t
   beforeRequests(backup, async (method) => {
     methods.push(method);
     if (method === "broker.backup_ids") {
-      lost ??= await world.client.queue("orders").add("job", { id: "lost" });
+      lost ??= await world.client.enqueue("orders", "job", { id: "lost" });
     }
   });
   await world.settle(backup.done);

@@ -118,7 +118,7 @@ test("deleting a work group names the topics of its history", async ({ cluster, 
 });
 
 test("a queue is deleted whole, or its topic with its history, but never its group alone", async ({ harness, cluster, topic }) => {
-  const topics = async () => (await cluster.runOk(["topic", "list"])).stdout;
+  const topics = () => cluster.runOk(["topic", "list"]);
   const createQueue = async () => {
     await cluster.createTopic(topic);
     const flags = ["--group", topic, "--idle", "1ms", "--bootstrap", cluster.bootstrap];

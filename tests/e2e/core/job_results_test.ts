@@ -50,6 +50,8 @@ processes.test("a command's output becomes the result of its job, which job wait
     "g",
     "--max",
     "4",
+    "--result",
+    "text",
     ...at,
     "--",
     "sh",

@@ -69,8 +69,11 @@ skippedIf(!npm || !node).test(
       printed,
       /t\/0\/2 \(id "moved"\): attempt 1 ended with status 307 \(redirects are not followed\)/,
     );
-    assertMatch(printed, /t\/0\/3 \(id "endless"\): .* the job is dead. .* more than 65536 bytes/);
-    assertMatch(printed, /2 jobs done, 2 failed, 1 released, 1 rejected/);
+    assertMatch(
+      printed,
+      /t\/0\/3 \(id "endless"\): .* but has no result. .* more than 65536 bytes/,
+    );
+    assertMatch(printed, /3 jobs done, 2 failed, 1 released$/m);
     const wait = (id: string) => run(["job", "wait", "g", "--id", id]);
     assertEquals(JSON.parse((await wait("echo")).stdout), { to: "Zoë" });
     assertMatch((await wait("busy")).stdout, /at last/);
