@@ -43,7 +43,8 @@ interface Scenario {
 /** Returns a backup with keys, job ids, results, errors, steps and a schedule. */
 async function backupOfQueue(): Promise<string> {
   const world = await World.start(1, ONE_SERVER);
-  const mail = world.client.queue("mail", { steps: true, partitions: 1, retries: 0 });
+  // The ages of the messages in a history would depend on how long the restore takes.
+  const mail = world.client.queue("mail", { history: false, retries: 0 });
   const worker = mail.process(async (job) => {
     if (job.data === "fails") throw new Error("no address");
     if (job.data === "sleeps") await job.sleep("rest", 86_400_000);
