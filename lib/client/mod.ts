@@ -125,7 +125,7 @@
  * @module
  */
 
-export type { SettingOverride } from "../protocol/jobs/overrides.ts";
+export type { SettingOverride } from "../protocol/jobs/setting_override.ts";
 export type { Clock, Timer } from "../base/time/clock.ts";
 export {
   type AnyErrorCode,

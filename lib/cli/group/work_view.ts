@@ -13,7 +13,8 @@ import {
   type JobCounts,
   type LetterLag,
 } from "../../protocol/mod.ts";
-import { overridesOf, overrideText, type SettingOverride } from "../../protocol/jobs/overrides.ts";
+import { overridesOf, overrideText } from "../../protocol/jobs/overrides.ts";
+import type { SettingOverride } from "../../protocol/jobs/setting_override.ts";
 import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 import { right, tableLines } from "../../terminal/table.ts";
 import {

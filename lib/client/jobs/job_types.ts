@@ -1,6 +1,6 @@
 /** This module declares the types with which applications inspect and manage jobs. */
 
-import type { SettingOverride } from "../../protocol/jobs/overrides.ts";
+import type { SettingOverride } from "../../protocol/jobs/setting_override.ts";
 import type { RecordHeader } from "../../protocol/batch/batch_writer.ts";
 import type {
   DebounceOptions,

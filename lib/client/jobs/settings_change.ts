@@ -11,7 +11,8 @@ import {
   NO_VALUES,
 } from "../../protocol/jobs/declared_settings.ts";
 import { valuesOfUpdate, withValues } from "../../protocol/jobs/jobs.ts";
-import { differences, type SettingOverride } from "../../protocol/jobs/overrides.ts";
+import { differences } from "../../protocol/jobs/overrides.ts";
+import type { SettingOverride } from "../../protocol/jobs/setting_override.ts";
 import { queueKindOf } from "../../protocol/jobs/queue_terms.ts";
 import { type HistorySetting, MIN_HISTORY_RESULTS_MS } from "../../protocol/jobs/work_features.ts";
 import { describeWorkMethod, type WorkDescription, type WorkSettings } from "../../protocol/mod.ts";

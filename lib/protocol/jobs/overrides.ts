@@ -1,20 +1,11 @@
 /** PURE. An override is a setting whose value is not the one that the queue's code has declared. */
 
+import type { SettingOverride } from "./setting_override.ts";
 import { formatDuration, formatSize } from "../../base/text/units.ts";
 import { currentValuesOf, DECLARED_NAMES, declaredValuesOf } from "./declared_settings.ts";
 import type { SettingName, SettingValues } from "./setting_values.ts";
 import type { WorkSettings } from "./work.ts";
 import type { HistorySetting } from "./work_features.ts";
-
-/** A setting that an operator has changed. It lasts until the code changes that setting. */
-export interface SettingOverride {
-  /** The setting in words, such as `rate` or `longest backoff`. */
-  readonly setting: string;
-  /** The value that applies, such as `10/1s`. */
-  readonly value: string;
-  /** The value that the code declares, or the default that it leaves, such as `none`. */
-  readonly declared: string;
-}
 
 type Wording<Name extends SettingName> = readonly [
   setting: string,

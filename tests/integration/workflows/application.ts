@@ -1,6 +1,6 @@
 /**
  * This worker runs six workflows in the styles that Inngest, Temporal and DBOS document. No
- * declaration and no worker has an option. With a library that has no workflows, it uses queues.
+ * declaration and no worker has an option.
  *
  *     deno run -A application.ts LIBRARY_URL ADDRESS PROVIDER_URL good|bad
  */
@@ -8,7 +8,7 @@
 const [library, address, providerUrl, release] = Deno.args;
 const { Client, PermanentError } = await import(library);
 const client = await Client.connect({ bootstrap: [address] }, 60_000);
-const declare = (name) => client.workflow?.(name) ?? client.queue(name, { steps: true });
+const declare = (name) => client.workflow(name);
 const parcels = declare("parcels");
 
 /** Runs a step that asks the provider for the effect `NAME SUBJECT`. */

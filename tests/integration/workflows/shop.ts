@@ -22,7 +22,7 @@ export const EFFECTS = {
   "saga fine": ["reserve", "charge", "ship"],
   "saga flaky": ["reserve", "charge", "ship"],
   "saga refused": ["reserve", "charge", "refund", "release"],
-  "saga down": ["reserve", "charge", "refund", "release"],
+  "saga down": ["reserve", "charge", "ask support"],
   "dunning late": ["remind 1", "remind 2", "remind 3", "collect 4"],
   "approval large": ["notify", "pay out", "close ticket"],
   "fanout basket": ["quote a", "quote b", "quote c", "credit 1"],

@@ -4,7 +4,7 @@
  */
 
 import { labelOf, type MetricFamily } from "../../../base/metrics.ts";
-import type { SettingOverride } from "../../../protocol/jobs/overrides.ts";
+import type { SettingOverride } from "../../../protocol/jobs/setting_override.ts";
 import { type HistoryReport, historyReportsIn } from "./history_reports.ts";
 import { type StepReport, stepReportsIn } from "./step_reports.ts";
 
