@@ -2,7 +2,6 @@
 
 import { assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import { UNCHANGED_SETTINGS } from "../../../lib/protocol/jobs/work.ts";
 import { HandlerWorld } from "./handler_world.ts";
 import { ask, filled, offsetsOf, TAKE, TestWorker, type WorkWorld } from "./work_world.ts";
 
@@ -33,9 +32,7 @@ const WAYS_TO_LOSE_A_RESPONSE = {
   "an entry with an unknown outcome": async (world: WorkWorld, worker: string) => {
     await world.counts();
     world.fault = () => "unanswered";
-    await world.settle(
-      world.call(worker, { ...TAKE, settings: UNCHANGED_SETTINGS }).catch(() => {}),
-    );
+    await world.settle(world.call(worker, TAKE).catch(() => {}));
     world.fault = () => "none";
   },
 };

@@ -30,7 +30,9 @@ import { Scheduler } from "../../../lib/verify/sim/scheduler.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
 import { ClusterTime } from "../../../lib/consensus/multiraft/time/cluster_time.ts";
 import { ValueHolds } from "../../../lib/coordinator/workflows/values/value_holds.ts";
-import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
+import { DECLARED_SETTINGS_LEVEL, HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
+import { mergeDeclaration } from "../../../lib/protocol/jobs/declared_settings.ts";
+import { UNCHANGED_LIMITS, valuesOfUpdate } from "../../../lib/protocol/jobs/jobs.ts";
 
 /** A worker's first request, for all available jobs. */
 export const TAKE = { sequence: 1, maxJobs: 1_000, maxWaitMs: 1_000 };
@@ -260,7 +262,12 @@ export class WorkWorld extends VirtualTime {
   /** Creates the group `g` without a worker. */
   createGroup(): void {
     const settings = { ...DEFAULT_WORK_SETTINGS, ...this.settings };
-    this.apply({ kind: "set_group", group: "g", settings });
+    // The first request of a worker then has no declaration to write.
+    const values = valuesOfUpdate({ settings, limits: UNCHANGED_LIMITS });
+    const declared = this.level >= DECLARED_SETTINGS_LEVEL
+      ? mergeDeclaration(settings, values, false).declared
+      : null;
+    this.apply({ kind: "set_group", group: "g", settings: { ...settings, declared } });
     const partitions = this.topic.map((_, partition) => (
       { topic: "jobs", partition, raftGroupId: `p/${this.topicNumber}/${partition}`, offset: 0 }
     ));

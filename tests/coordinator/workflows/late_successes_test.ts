@@ -142,6 +142,10 @@ async function redelivered(level?: number) {
 
 Deno.test("a late success is ignored if its own round stores the job's first step", async () => {
   const { world, first, store } = await redelivered(SERVED_LEVEL);
+  // Both requests arrive during this round, and so share the next one.
+  world.entryMs = 50;
+  void world.leader.changeJobs(world.machine.sharePartitionsOf("g")[0], "wake", 0, 1);
+  await world.run(10);
   const [{ lost }, { status }] = await world.settle(
     Promise.all([world.call("w", { results: [reportOf(first)] }), store()]),
   );
