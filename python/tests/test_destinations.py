@@ -41,7 +41,13 @@ def test_nothing_is_stored_with_an_invalid_input_or_destination(send):
         assert (message.topic, message.value, message.headers) == (to.name, "42", {})
     for to in (mail, paid, 7):
         ended = run(send, to, [42])
-        assert (ended.steps, ended.messages, ended.errors[0].code) == ({}, [], "invalid_argument")
+        # The error of a step reaches the handler as a `StepError`.
+        error = (
+            ended.errors[0]
+            if type(ended.errors[0]) is trilog.TrilogError
+            else ended.errors[0].__cause__
+        )
+        assert (ended.steps, ended.messages, error.code) == ({}, [], "invalid_argument")
 
 
 def test_a_name_warns_once_about_text_that_a_declared_queue_cannot_read(caplog):

@@ -111,8 +111,7 @@ def test_the_end_of_the_event_loop_costs_no_job_an_attempt(client, name):
 
 
 def test_a_worker_in_a_task_logs_why_it_has_ended(client, name, caplog):
-    client.queue(name).configure(per_key=trilog.PerKey())
-    queue = client.queue(name, ordered=True)
+    queue = client.queue(name, ordered=True, per_key=trilog.PerKey())
     queue.handler(lambda job: None)
     with pytest.raises(trilog.TrilogError) as raised:
         asyncio.run(trilog.Worker(queue).run_async())

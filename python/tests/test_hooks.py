@@ -13,7 +13,7 @@ from trilog._worker import hooks
 
 @pytest.mark.parametrize("is_async", [False, True])
 def test_hooks_hear_of_each_failure_and_then_of_the_death(client, name, work, caplog, is_async):
-    queue, calls = client.queue(name, input=str, retries=1, backoff=0), []
+    queue, calls = client.queue(name, input=str, retries=1, backoff=0, invalid_input_grace=0), []
 
     @queue.handler
     def run(job):

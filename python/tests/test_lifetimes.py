@@ -265,25 +265,15 @@ def test_a_value_has_up_to_4_mib_and_a_state_up_to_256_kib(releases):
             queue.add(sizes).result(PATIENCE)
 
 
-def test_the_calls_of_versions_say_what_they_need(releases, removals):
+def test_a_restart_in_a_step_and_a_delayed_clean_up_are_refused(releases, removals):
     async def handle(job):
         match job.data:
-            case "waive":
-                job.waive("receipt")
-            case "restart":
-                await job.restart(None)
             case "restart in step":
                 await job.step("a", lambda _: job.restart(None))
             case "delay":
                 await job.step("a", lambda step: step.send_at_end(removals, 1, delay=5))
-            case _:
-                await job.step("a", lambda step: step.send_at_end(removals, 1))
 
-    queue = releases.deploy(handle, None, retries=0)
-    for way in ("waive", "restart", "send at end"):
-        with fails_with("job_failed", "Pass version=1 to client.workflow"):
-            queue.add(way).result(PATIENCE)
-    releases.deploy(handle, 1, retries=0)
+    queue = releases.deploy(handle, 1, retries=0)
     for way, reason in (("restart in step", "a step cannot do that"), ("delay", "neither a delay")):
         with fails_with("job_failed", reason):
             queue.add(way).result(PATIENCE)

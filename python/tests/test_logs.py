@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from processes import PATIENCE, eventually, fails_with, run_trilog
+from releases import add_without_version
 
 import trilog
 from trilog.testing import run_job
@@ -125,7 +126,7 @@ def test_a_stored_step_that_a_rollback_has_removed_delays_no_line_after_the_wait
         job.log("after")
         finish.wait()
 
-    job = queue.add(1)
+    [job] = add_without_version(queue, 1)
     work(queue)
     eventually(lambda: job.status().state == "suspended")
     job.signal("approved")

@@ -24,7 +24,7 @@ class Thumbnail(pydantic.BaseModel):
 
 
 def test_types_are_checked_when_a_job_is_added_run_and_read(client, name, work):
-    images = client.queue(name, input=Image, output=Thumbnail)
+    images = client.queue(name, input=Image, output=Thumbnail, invalid_input_grace=0)
     images.handler(lambda job: {"width": len(job.data.file)})
     work(images)
     assert images.add(Image("cat.jpg")).result(PATIENCE) == Thumbnail(width=7)
@@ -163,7 +163,7 @@ def test_errors_name_the_queue(client, name):
     for fail in (
         lambda: queue.add("x" * 1_500_000),
         lambda: queue.job(id="none").status(),
-        lambda: queue.configure(outcomes="outcomes"),
+        lambda: queue.configure(outcomes=name),
         lambda: queue.schedules.run_now("none"),
         lambda: job.signal("approved"),
     ):

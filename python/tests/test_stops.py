@@ -105,7 +105,7 @@ def test_closing_the_client_drops_no_result_of_a_worker_that_is_stopping(server,
             await has_begun.wait()
             worker.stop()
         is_closed.set()
-        return running
+        await running
 
     job = client.queue(name).add(None)
     asyncio.run(main())

@@ -200,8 +200,7 @@ def test_a_test_finds_the_jobs_that_its_application_has_added(trilog_server):
         return 200
 
     hooks.add({"name": "Müller"}, id="order-42", key="shop")
-    mail.add("welcome", id="order-43")
-    mail.configure(keep_results=0, history=False)
+    client.queue("mail", keep_results=0).add("welcome", id="order-43")
     trilog_server.work(hooks)
     trilog_server.idle(hooks)
     [job] = hooks.search(text="MÜLLER", since=timedelta(hours=1), until=None).jobs

@@ -10,6 +10,7 @@ from ._attempt_log import AttemptLog, Line
 from ._definition import Definition, topic_exists
 from ._errors import PermanentError, TrilogError
 from ._holds import Hold, RecordMatch
+from ._invalid_input import InvalidInputGrace
 from ._options import Fields
 from ._requests import Operation, Pause, is_outage
 
@@ -149,6 +150,11 @@ class Attempt:
     def needs_result(self) -> bool:
         """A parent receives the result of its child, even from a queue that keeps none."""
         return self.terms["keeps_results"] or "parent" in self.job
+
+    @property
+    def invalid_input(self) -> InvalidInputGrace:
+        """No time passes in a run without a cluster, so no grace could end there."""
+        return self.queue.invalid_input if self.has_cluster else InvalidInputGrace(0)
 
     def start_trace(self) -> None:
         """Starts the attempt's span in the current context, which must be the handler's own."""

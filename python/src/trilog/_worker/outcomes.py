@@ -43,7 +43,7 @@ def input_of(attempt: Attempt) -> Any:
     except UnresolvedTypeError:
         raise
     except TrilogError as error:
-        raise attempt.queue.invalid_input.error_for(attempt.job, str(error)) from None
+        raise attempt.invalid_input.error_for(attempt.job, str(error)) from None
 
 
 def complete(attempt: Attempt, job: BaseJob[Any], result: object) -> None:

@@ -43,7 +43,7 @@ def invoke(task: Any, job: Job[Any], args: list[Any], kwargs: Fields) -> object:
 
 def release_during_grace(attempt: Attempt, refusal: Exception) -> None:
     """A failed attempt would count towards the `@retry` of the release that can run the task."""
-    if release := attempt.queue.invalid_input.release_of(attempt.job, str(refusal), "fail"):
+    if release := attempt.invalid_input.release_of(attempt.job, str(refusal), "fail"):
         raise release from None
 
 

@@ -14,7 +14,6 @@ from .._attempt import Attempt, Terms
 from .._attempt_log import Line
 from .._definition import Definition
 from .._errors import Retry, StepError, Suspended, invalid
-from .._invalid_input import InvalidInputGrace
 from .._job import AsyncJob, Job
 from .._logs import running_attempt
 from .._options import Fields
@@ -48,7 +47,6 @@ class Replay(LocalRun):
             queue,
             client_middleware=[self._keep_job, *queue.client_middleware],
             hooks={},
-            invalid_input=InvalidInputGrace(0),
             advised=set(),
         )
         versioned = {**job["versioned"], "needs_version": True}
