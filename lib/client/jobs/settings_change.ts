@@ -44,10 +44,14 @@ export interface ChangeOptions {
   readonly ifMissing?: boolean | undefined;
   /** How long a declared group keeps results if it has never been told. Defaults to an hour. */
   readonly defaultKeepResultsMs?: number | undefined;
-  /** The group as the caller has just read it, which saves a request. */
-  readonly stored?: StoredGroup | null | undefined;
   /** Is told what the change has left out. The default prints a line. */
   readonly onWarning?: ((warning: string) => void) | undefined;
+}
+
+/** `JobGroup` does not take this type, because the package's declarations must name no codec. */
+interface InformedOptions extends ChangeOptions {
+  /** The group as the caller has just read it, which saves a request. */
+  readonly stored?: StoredGroup | null | undefined;
 }
 
 export interface ChangeResult {
@@ -103,7 +107,7 @@ export class SettingsChange {
     private readonly client: ConfigurationAccess,
     private readonly group: string,
     private readonly options: JobGroupOptions,
-    private readonly mode: ChangeOptions = {},
+    private readonly mode: InformedOptions = {},
   ) {
     // Invalid options are refused without waiting for the cluster.
     settingsRequestOf(group, options);
