@@ -8,7 +8,6 @@
 export const MARKS = {
   outcomes_split: "The outcomes of one request did not fit into one entry.",
   work_request_repeated: "A worker repeated a request and got the cached response.",
-  early_delivery_adopted: "An early delivery whose entry was lost has been adopted.",
   late_success_counted:
     "A job of a group with steps was finished by a report whose delivery had ended.",
   undelivered_job_released: "A job was released because its response never arrived.",

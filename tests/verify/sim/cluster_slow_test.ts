@@ -12,7 +12,6 @@ const SWEEPS = [
   ["cluster", ["new_manager", "wipe", "crash"]],
   ["cluster", ["lost_move"]],
   ["servers", ["recover", "crash"]],
-  ["cluster", ["early_loss"]],
 ] as const;
 
 /** CI meets these faults in the stored plans of the mix, or with real servers in e2e/cluster_life. */

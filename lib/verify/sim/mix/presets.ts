@@ -13,7 +13,7 @@ import { TRANSACTION_FAULT_KINDS } from "./workloads/streams/transactions/mod.ts
 
 /** Selected faults of workers need the workload that has some. */
 function streamsAndJobs(random: Prng, kinds: readonly string[] = []): string[] {
-  const hasJobs = random.chance(0.4) || kinds.includes("worker") || kinds.includes("early_loss");
+  const hasJobs = random.chance(0.4) || kinds.includes("worker");
   const hasTransactions = random.chance(0.3);
   return [
     "messages",

@@ -82,17 +82,7 @@ export class GroupJudge {
     this.isProposing = true;
     const { perKey = null, debounce = null } = view.group?.settings ?? {};
     const changes = view.changesOf(round);
-    // During its hold, a coordinator adopts the early deliveries of its predecessor.
-    const isAdopting = this.leadership.coordinator.early.isOnHold(view.name);
-    const deliveries = changes.filter(({ change: { kind } }) =>
-      DELIVERY_KINDS.includes(kind) && !(isAdopting && kind === "early_lease")
-    );
-    const early = deliveries.find(({ change }) => change.kind === "early_lease");
-    this.world.judge.require(
-      early === undefined || (perKey ?? debounce) === null,
-      "No job is delivered early under a setting for keys",
-      () => `job ${early!.job.address} was`,
-    );
+    const deliveries = changes.filter(({ change }) => DELIVERY_KINDS.includes(change.kind));
     if (changes.length > 0) {
       this.entries += 1;
       const isFair = perKey !== null && !this.world.judge.accepts(this.excuseForMissingLines());
@@ -193,8 +183,7 @@ export class GroupJudge {
     const { world: { history, judge, nowMs }, view: { group }, leadership: { coordinator } } = this;
     if (group === undefined) return false;
     const { perKey, debounce, concurrency, rateLimit } = group.settings;
-    const isRecovering = coordinator.early.isOnHold(group.name) ||
-      history.faultsBetween(nowMs - LONGEST_STALL_MS, nowMs).length > 0;
+    const isRecovering = history.faultsBetween(nowMs - LONGEST_STALL_MS, nowMs).length > 0;
     return (perKey ?? debounce ?? null) !== null && concurrency === null && rateLimit === 0 &&
       !judge.accepts(this.excuseForMissingLines()) &&
       !judge.accepts(coordinator.steps.limits.pressureOn(group) !== null && "room_for_steps") &&

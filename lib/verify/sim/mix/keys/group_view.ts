@@ -14,7 +14,7 @@ import { PARENT_HEADER } from "../../../../protocol/jobs/parent_link.ts";
 import { EXPIRES_HEADER, NOT_BEFORE_HEADER } from "../../../../protocol/jobs/work.ts";
 
 /** The kinds of changes that give a job to a worker. */
-export const DELIVERY_KINDS: readonly string[] = ["lease", "prefetch", "early_lease"];
+export const DELIVERY_KINDS: readonly string[] = ["lease", "prefetch"];
 
 /** What the judges need of a job's message. */
 export interface MessageFacts {

@@ -6,10 +6,9 @@
 import type { RoundObserver } from "../../../../../coordinator/jobs/coordinator.ts";
 import type { Round } from "../../../../../coordinator/jobs/dispatch/round.ts";
 import type { GroupMachine } from "../../../../../coordinator/machine.ts";
+import { DELIVERY_KINDS } from "../../keys/group_view.ts";
 import type { MixWorld } from "../../world.ts";
 import { CARTS, type Settings } from "./ledger.ts";
-
-const DELIVERIES: readonly string[] = ["lease", "early_lease", "prefetch"];
 
 /** It must be called before the servers start, and after other workloads have set their observer. */
 export function watchRounds(world: MixWorld, { mode }: Settings): void {
@@ -53,7 +52,7 @@ function cancellingIdsOf(machine: GroupMachine): Set<string> {
 
 function deliveredIn(machine: GroupMachine, { changes }: Round) {
   return machine.sharePartitionsOf(CARTS).flatMap(({ number }) =>
-    (changes.sharePartitions.get(number) ?? []).filter(({ kind }) => DELIVERIES.includes(kind))
+    (changes.sharePartitions.get(number) ?? []).filter(({ kind }) => DELIVERY_KINDS.includes(kind))
       .flatMap(({ from, to }) =>
         Array.from({ length: to - from }, (_, at) => ({ number, offset: from + at }))
       )

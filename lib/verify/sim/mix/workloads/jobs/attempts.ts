@@ -6,8 +6,6 @@
 
 import type { Delivery, Job, JobLedger, Poll } from "./ledger.ts";
 
-/** The time within which a worker must confirm an early delivery. */
-const EARLY_LEASE_MS = 2_000;
 /** The coordinator ends a delivery this long after its timeout. */
 const TIMEOUT_GRACE_MS = 2_000;
 /** The clocks of the servers may run this much faster than the true time. */
@@ -44,13 +42,13 @@ export class Attempts {
 
   /** Returns the time until which a worker certainly held its job, unless it had reported. */
   leaseEndMs(delivery: Delivery): number {
-    const { job, earliestMs, renewedMs, connectedMs, isUnconfirmed } = delivery;
+    const { job, earliestMs, renewedMs, connectedMs } = delivery;
     const lateReports = job.deliveries
       .filter((other) => other !== delivery && other.outcome === "done")
       .filter(({ receivedMs }) => receivedMs <= delivery.receivedMs)
       .filter((other) => !this.isInTime(other));
     return Math.min(
-      renewedMs + Math.min(this.leaseMs, isUnconfirmed ? EARLY_LEASE_MS / CLOCK_RATE : Infinity),
+      renewedMs + this.leaseMs,
       connectedMs,
       earliestMs + this.timeoutMs,
       ...this.ledger.commandsFor(job, "cancel_job").map(({ call }) => call.startMs),
@@ -68,12 +66,9 @@ export class Attempts {
   }
 
   /** Returns whether the coordinator had a report before the lease could have expired. */
-  isInTime(
-    { earliestMs, renewedMs, connectedMs, isUnconfirmed, acknowledgedMs }: Delivery,
-  ): boolean {
-    const leaseMs = Math.min(this.leaseMs, isUnconfirmed ? EARLY_LEASE_MS / CLOCK_RATE : Infinity);
+  isInTime({ earliestMs, renewedMs, connectedMs, acknowledgedMs }: Delivery): boolean {
     return acknowledgedMs <= connectedMs &&
-      acknowledgedMs < Math.min(renewedMs + leaseMs, earliestMs + this.timeoutMs);
+      acknowledgedMs < Math.min(renewedMs + this.leaseMs, earliestMs + this.timeoutMs);
   }
 
   /** Returns the most attempts that a job may have lost by a time, apart from one delivery. */

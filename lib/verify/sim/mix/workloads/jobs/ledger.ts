@@ -8,6 +8,7 @@ import { raftGroupName } from "../../../../../broker/replicas/replica_manifest.t
 import { coordinatorPartitionOf } from "../../../../../client/connection/coordinators.ts";
 import type { JobGroupSettings } from "../../../../../client/jobs/job_types.ts";
 import { COORDINATOR_TOPIC } from "../../../../../protocol/mod.ts";
+import type { Deployment } from "../../../deployment/deployment.ts";
 import type { ExcuseName } from "../../excuses.ts";
 import type { Call, Period } from "../../history.ts";
 import type { Message } from "../../messages.ts";
@@ -45,8 +46,6 @@ export interface Delivery {
   readonly earliestMs: number;
   readonly receivedMs: number;
   readonly isPrefetched: boolean;
-  /** Whether it was delivered early, and no coordinator has confirmed it since. */
-  isUnconfirmed: boolean;
   /** Whether the coordinator must assume at a timeout that the job has been waiting in its worker. */
   readonly mayWait: boolean;
   /** The time at which the last request that certainly renewed its lease was sent. */
@@ -64,7 +63,7 @@ export interface Delivery {
 
 export type Receipt =
   & Pick<Delivery, "attempt">
-  & Partial<Pick<Delivery, "isPrefetched" | "isUnconfirmed" | "mayWait" | "connectedMs">>;
+  & Partial<Pick<Delivery, "isPrefetched" | "mayWait" | "connectedMs">>;
 
 /** The jobs that a command names. Without an address and an id, it has a filter. */
 export interface Selection {
@@ -83,7 +82,6 @@ const DEFAULTS: Change = {
   ordered: false,
   deadLetters: null,
   keepResultsMs: 0,
-  earlyDelivery: false,
   concurrency: null,
   rate: null,
 };
@@ -142,7 +140,6 @@ export class JobLedger {
       renewedMs: earliestMs,
       connectedMs: Infinity,
       isPrefetched: false,
-      isUnconfirmed: false,
       mayWait: false,
       value: null,
       outcome: null,
@@ -165,12 +162,17 @@ export class JobLedger {
     delivery.reportedMs = this.world.nowMs;
   }
 
-  recordTerm(): void {
-    const { deployment, nowMs: atMs } = this.world;
+  /** Returns the machine that leads the group's coordinator partition, with its replica. */
+  coordinator(): ReturnType<Deployment["leader"]> {
+    const { deployment } = this.world;
     const partition = deployment.metadata?.topics.get(COORDINATOR_TOPIC)
       ?.partitions[coordinatorPartitionOf(this.settings.group)];
-    const term = partition && deployment.leader(raftGroupName(partition))?.replica.raft.term;
-    if (term !== undefined) this.terms.push({ atMs, term });
+    return partition === undefined ? null : deployment.leader(raftGroupName(partition));
+  }
+
+  recordTerm(): void {
+    const term = this.coordinator()?.replica.raft.term;
+    if (term !== undefined) this.terms.push({ atMs: this.world.nowMs, term });
   }
 
   /** Returns how often the coordinator may have changed between two times, at least `apartMs` apart. */

@@ -17,7 +17,6 @@ import {
 } from "../../../../../protocol/jobs/work.ts";
 import type { Session } from "../../session.ts";
 import { withoutStack } from "../workers.ts";
-import type { EarlyDeliveries } from "./early_deliveries.ts";
 import { queueOf } from "./front_ends.ts";
 import { handle, type WorkerContext } from "./handler.ts";
 import type { Delivery, Outcome, Poll } from "./ledger.ts";
@@ -29,11 +28,7 @@ export class LibraryWorker {
   /** The polls that have not been resolved, with their sequence numbers. */
   private readonly openPolls = new Map<Poll, number>();
 
-  constructor(
-    private readonly session: Session,
-    private readonly context: WorkerContext,
-    private readonly early: EarlyDeliveries,
-  ) {
+  constructor(private readonly session: Session, private readonly context: WorkerContext) {
     const { settings } = context.ledger;
     const { client, random } = session;
     this.watch(client);
@@ -94,7 +89,7 @@ export class LibraryWorker {
   private recordResponse(poll: Poll, request: WorkRequest, response: WorkResponse): void {
     const { ledger } = this.context;
     const { nowMs } = ledger.world;
-    const { jobs, lost, isEarly } = response;
+    const { jobs, lost } = response;
     const known = (ids: readonly DeliveryId[]) =>
       ids.flatMap((id) => this.deliveries.get(keyOf(id)) ?? []);
     for (const one of known(request.results)) {
@@ -104,7 +99,6 @@ export class LibraryWorker {
     for (const one of known(request.leased ?? []).filter(({ lostMs }) => lostMs === Infinity)) {
       if (one.reportedMs < nowMs) continue;
       one.renewedMs = Math.max(one.renewedMs, poll.sentMs);
-      one.isUnconfirmed = false;
     }
     // The response of the coordinator itself names every job of its request.
     this.resolve(poll, poll.sentMs);
@@ -117,13 +111,12 @@ export class LibraryWorker {
     for (const [at, job] of jobs.entries()) {
       if (this.deliveries.has(keyOf(job))) continue;
       const isPrefetched = at >= (request.immediate ?? Infinity);
-      const receipt = { attempt: job.attempt, isPrefetched, isUnconfirmed: isEarly, mayWait: true };
+      const receipt = { attempt: job.attempt, isPrefetched, mayWait: true };
       this.deliveries.set(
         keyOf(job),
         ledger.receive(poll, job.value, formatJobAddress(job), receipt),
       );
     }
-    this.early.observe(this.session.name, response);
   }
 
   private resolve(poll: Poll, atMs: number): void {

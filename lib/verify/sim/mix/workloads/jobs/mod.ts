@@ -3,24 +3,14 @@
 import type { Prng } from "../../../../../base/prng.ts";
 import { counted, formatDuration } from "../../../../../base/text/units.ts";
 import { drawDuration } from "../../faults/machines.ts";
-import { hasThreeMachines } from "../../faults/time.ts";
 import { keyTraitsOf } from "../../keys/settings.ts";
 import { actionsOf, type Workload } from "../../workload.ts";
-import type { Isolation } from "./early_deliveries.ts";
 import { KEY_ACTIONS } from "./key_actions.ts";
 import { RunningJobs } from "./running.ts";
 import { drawChange, drawJob, drawSettings, drawVia, HOUR_MS, type Settings } from "./settings.ts";
 import { VIEWS } from "./views.ts";
 
 const action = actionsOf<Settings, RunningJobs>();
-
-const EARLY_LOSSES = {
-  kill: "is killed",
-  power: "loses power",
-  pause: "is paused",
-  partition: "is cut off",
-  stranded: "is cut off together with the worker",
-} as const;
 
 function drawTarget(random: Prng, settings: Settings) {
   return { number: random.below(random.pick([1, 4, 100])), via: drawVia(random, settings) };
@@ -194,39 +184,6 @@ const COMMANDS = {
   }),
 };
 
-const earlyLoss = action({
-  role: "fault",
-  summary: "a coordinator fails during an early delivery",
-  weight: 4,
-  precedesEvent: true,
-  atMost: 3,
-  appliesTo: (setting, { declared }) => hasThreeMachines(setting) && !!declared.earlyDelivery,
-  draw: (random) => ({
-    how: random.pick(Object.keys(EARLY_LOSSES) as (keyof typeof EARLY_LOSSES)[]),
-    forMs: random.pick([50, 1_000, 5_000]),
-  }),
-  describe: ({ how, forMs }) =>
-    `during an early delivery, the coordinator ${EARLY_LOSSES[how]} for ${formatDuration(forMs)}`,
-  run({ how, forMs }, { early, world }) {
-    const { deployment } = world;
-    const hit = ({ leader, worker, restore }: Isolation) => {
-      const { process, name } = leader;
-      const unreachable = how === "stranded" ? early.serversBesides(leader) : [];
-      const reconnect = deployment.links.isolate(worker, unreachable);
-      const isCrash = how === "kill" || how === "power";
-      if (isCrash) deployment.crash(leader, how, forMs);
-      if (how === "pause") process.pause();
-      world.during(isCrash ? "crash" : "partition", name, forMs, () => {
-        process.resume();
-        restore();
-        reconnect();
-      });
-    };
-    early.disarm();
-    return early.arm(hit);
-  },
-});
-
 /** The holds cannot aim at these responses, because their polls were sent long before. */
 const lostDelivery = action({
   role: "fault",
@@ -241,11 +198,11 @@ const lostDelivery = action({
   describe: ({ kills, forMs, count = 1 }) =>
     `the next ${count > 1 ? `${count} responses with jobs are` : "response with jobs is"} lost` +
     (kills ? `, because the coordinator is killed for ${formatDuration(forMs)}` : ""),
-  run({ kills, forMs, count = 1 }, { ledger, early, world }) {
+  run({ kills, forMs, count = 1 }, { ledger, world }) {
     let left = count;
     ledger.onDelivery = function lose() {
       if (--left > 0) ledger.onDelivery = lose;
-      const machine = kills ? early.leader()?.machine : undefined;
+      const machine = kills ? ledger.coordinator()?.machine : undefined;
       if (machine === undefined) return void world.during("reset", "", 0);
       world.during("crash", machine.name, forMs);
       world.scheduler.after(
@@ -310,7 +267,6 @@ export const jobs: Workload<Settings, RunningJobs> = {
       timeouts: declared.timeoutMs > 0,
       long_lease: declared.leaseMs > 2_000,
       ordered: declared.ordered,
-      early: declared.earlyDelivery,
       results: declared.keepResultsMs,
       dead_letters: declared.deadLetters,
     }).flatMap(([name, isUsed]) => isUsed ? [name] : []),
@@ -320,7 +276,6 @@ export const jobs: Workload<Settings, RunningJobs> = {
     ...CLIENT_ACTIONS,
     ...COMMANDS,
     ...KEY_ACTIONS,
-    early_loss: earlyLoss,
     lost_delivery: lostDelivery,
     lost_acknowledgements: lostAcknowledgements,
   },

@@ -11,7 +11,6 @@ import { backlogOf } from "../steps/backlog.ts";
 import { startWorker } from "../workers.ts";
 import { JobAdder } from "./adding.ts";
 import { auditJobs } from "./audit.ts";
-import { EarlyDeliveries } from "./early_deliveries.ts";
 import { type Job, JobLedger } from "./ledger.ts";
 import { LibraryWorker } from "./library_worker.ts";
 import { JobOperator } from "./operator.ts";
@@ -25,7 +24,6 @@ export class RunningJobs implements RunningWorkload {
   readonly adder: JobAdder;
   readonly operator: JobOperator;
   readonly views: JobViews;
-  readonly early: EarlyDeliveries;
   private workers: Program[] = [];
   private isAssisting = false;
 
@@ -34,12 +32,8 @@ export class RunningJobs implements RunningWorkload {
     this.adder = new JobAdder(this.ledger, () => this.session);
     this.operator = new JobOperator(this.ledger);
     this.views = new JobViews(this.ledger);
-    this.early = new EarlyDeliveries(world.deployment, plan.settings.group);
     if (plan.settings.keySettings) world.keys.add(plan.settings.group);
-    world.atHealing(() => {
-      this.early.disarm();
-      this.ledger.onDelivery = null;
-    });
+    world.atHealing(() => this.ledger.onDelivery = null);
   }
 
   get session(): Session {
@@ -87,10 +81,6 @@ export class RunningJobs implements RunningWorkload {
     this.adder.judge();
     const { world, plan: { settings: { group, keySettings } } } = this;
     if (keySettings) await finalRead(world, () => world.keys.listKeys(world.operator, group));
-    if (!this.plan.settings.declared.earlyDelivery) return;
-    for (const [name, count] of Object.entries(this.early.counts)) {
-      this.world.operations.add(name, count);
-    }
   }
 
   /** Returns a job, counted from the newest, and prefers those that no worker has completed. */
@@ -109,10 +99,10 @@ export class RunningJobs implements RunningWorkload {
   }
 
   private startWorker(kind: WorkerKind, number: number): Program {
-    const { ledger, world, early } = this;
+    const { ledger, world } = this;
     return startWorker(world, `${kind}-worker${number}`, this.plan.user, (session, exit) => {
       const context = { ledger, exit };
-      if (kind === "library") return new LibraryWorker(session, context, early);
+      if (kind === "library") return new LibraryWorker(session, context);
       if (kind === "kafka") return new ShareConsumer(session, context).start();
       return new HttpWorker(session, context, kind === "http").start();
     });

@@ -192,13 +192,12 @@ const QUEUE_COMMANDS = {
   }),
   configure_workflows: action({
     role: "operator",
-    summary: "the order, concurrency or early delivery of a queue with steps is changed",
+    summary: "the order or the concurrency of a queue is changed",
     draw: (random, _, settings) => ({
       queue: drawQueue(random, settings),
       change: random.pick([
         { ordered: random.chance(0.5) },
         { concurrency: random.pick([1, 2, null]) },
-        { earlyDelivery: random.chance(0.7) },
       ]),
     }),
     describe: ({ queue, change }) => `the operator sets ${JSON.stringify(change)} for ${queue}`,
