@@ -6,6 +6,8 @@
 import process from "node:process";
 import { hasOtherListener, OBSERVER, SIGNALS } from "./system_signals.ts";
 
+type Signal = typeof SIGNALS[number];
+
 const notes = new Set<() => void>();
 const observer = Object.assign(() => notes.forEach((note) => note()), { [OBSERVER]: true });
 
@@ -24,6 +26,9 @@ export function observeSignals(note: () => void): () => void {
 
 function onListenerChange(event: string | symbol): void {
   if (!SIGNALS.some((signal) => signal === event)) return;
+  // Deno ignores `prepend`, so a listener that removes itself at the signal runs before the observer.
+  const isLeftAlone = isObserved(event as Signal) && !needsObserver(event as Signal);
+  if (isLeftAlone && "deno" in process.versions) observer();
   // An application may remove its listener and raise the signal in the next statement.
   withdrawObserver();
   // `newListener` is emitted before its listener is added.
@@ -43,10 +48,10 @@ function addObserver(): void {
   }
 }
 
-function isObserved(signal: typeof SIGNALS[number]): boolean {
+function isObserved(signal: Signal): boolean {
   return process.listeners(signal).includes(observer);
 }
 
-function needsObserver(signal: typeof SIGNALS[number]): boolean {
+function needsObserver(signal: Signal): boolean {
   return notes.size > 0 && hasOtherListener(signal);
 }

@@ -8,10 +8,14 @@ import { PermanentError } from "./job_errors.ts";
 
 /** A program's exit may be noticed this long before the worker's own signal. */
 const SIGNAL_DELAY_MS = 100;
+/** Any other failure waits this long, which is several times the usual delay in Deno. */
+const BRIEF_DELAY_MS = 10;
 
 export class StopFailures {
   /** Whether the process has received SIGINT or SIGTERM since the worker started. */
   isSignalled = false;
+  private briefDelay: Promise<void> | null = null;
+  private briefDelayAtMs = -Infinity;
 
   constructor(private readonly clock: Clock, private readonly stopping: AbortSignal) {}
 
@@ -23,13 +27,19 @@ export class StopFailures {
   }
 
   /**
-   * Returns the time to wait before {@link forgives} is asked, or null. Only the errors of programs
-   * wait, because the delay would limit each slot to ten failures a second.
+   * Returns the time to wait for a signal before {@link forgives} is asked, or null. A series of
+   * failures waits for a tenth of its time, unless their errors are those of programs.
    */
   signalDelay(error: unknown): Promise<void> | null {
+    if (error instanceof PermanentError || this.forgives(error)) return null;
+    const { clock } = this;
     const signal = signalOf(error);
-    const isOfProgram = signal === null || typeof signal === "string";
-    return isOfProgram && !this.forgives(error) ? sleep(this.clock, SIGNAL_DELAY_MS) : null;
+    if (signal === null || typeof signal === "string") return sleep(clock, SIGNAL_DELAY_MS);
+    if (clock.monotonicMs() - this.briefDelayAtMs >= 10 * BRIEF_DELAY_MS) {
+      this.briefDelayAtMs = clock.monotonicMs();
+      this.briefDelay = sleep(clock, BRIEF_DELAY_MS);
+    }
+    return this.briefDelay;
   }
 }
 
