@@ -6,7 +6,7 @@ import { sentence } from "../../base/text/sentence.ts";
 import { groupNoun } from "../../protocol/nouns.ts";
 import { stemOfJob } from "../../protocol/jobs/reruns.ts";
 import { formatJobAddress } from "../../protocol/jobs/job_address.ts";
-import type { JobTarget } from "../jobs/job_status_reader.ts";
+import type { PinnedAddress } from "../../protocol/mod.ts";
 import { rerunsOfId, sharedPrefixOf, stemsFor } from "../rerun/rerun_ids.ts";
 import { allFoundJobs } from "./job_search.ts";
 import type { SearchAccess } from "./search_sources.ts";
@@ -33,7 +33,7 @@ export function isNewer(job: JobAge, other: JobAge | undefined): boolean {
 export async function findJob(
   client: SearchAccess,
   group: string,
-  { address, id }: JobTarget,
+  { address, id }: { readonly address: PinnedAddress | null; readonly id: string | null },
 ): Promise<SearchedJob> {
   const filter = address === null
     ? { idPrefix: sharedPrefixOf(id!) }
