@@ -19,6 +19,14 @@ asynchronous = trilog.AsyncClient().queue(os.environ["QUEUE"], **settings)
 without_handler = trilog.Client().queue("idle")
 
 
+if "DEATHS" in os.environ:
+
+    @blocking.on_dead
+    def record_death(error, job):
+        with open(os.environ["DEATHS"], "a") as file:
+            print(json.dumps([str(error), job.data]), file=file)
+
+
 @blocking.handler
 def run(job):
     job.progress("started")

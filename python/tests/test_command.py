@@ -106,6 +106,25 @@ def test_a_job_that_crashes_workers_dies_without_its_neighbours(client, name, co
 
 
 @pytest.mark.parametrize(
+    ("data", "reason"),
+    [({"crash_after": "."}, "has died of SIGKILL"), ({"file": "never"}, "timeout of 1 seconds")],
+)
+def test_on_dead_is_told_once_of_a_job_whose_process_has_ended(
+    client, name, command, tmp_path, data, reason
+):
+    deaths = tmp_path / "deaths"
+    settings = json.dumps({"retries": 0, "timeout": 1})
+    worker = command("sample_app:blocking", DEATHS=str(deaths), SETTINGS=settings, LEASE="3")
+    worker.await_output("is ready")
+    queue = client.queue(name)
+    queue.add(data)
+    eventually(lambda: deaths.exists() and deaths.read_text())
+    queue.add({"pid": True}).result(PATIENCE)
+    [(error, seen)] = map(json.loads, deaths.read_text().splitlines())
+    assert (reason in error, seen) == (True, data)
+
+
+@pytest.mark.parametrize(
     ("form", "blocker", "concurrency"),
     [("blocking", "hold_lock", "1"), ("asynchronous", "hold_loop", "10")],
 )

@@ -89,8 +89,9 @@ export interface QueueProcessOptions<Data = unknown> {
    */
   readonly onError?: ((error: Error, job: QueueJob<Data | undefined>) => unknown) | undefined;
   /**
-   * Is called once it is durable that a failed attempt in this worker has made its job dead. No
-   * worker observes a job that dies because its workers crash.
+   * Is called once it is durable that a job is dead. If its last attempt has crashed its worker or lost
+   * its lease, the next worker with this callback that polls is told. A crash or a failover can lose
+   * the call, so use `deadLetters` or `outcomes` for what must happen.
    */
   readonly onDead?: ((error: Error, job: QueueJob<Data | undefined>) => unknown) | undefined;
   /**

@@ -72,7 +72,11 @@ export function startWorker<Input, Output, Data, Result>(
     from: setup.source?.from,
     deadLetters: queue.deadLetters === null ? "" : queue.deadLetters,
     onError: onError ? (error: Error, job: Job) => onError(error, viewOf(job)) : printFailure,
-    onDead: onDead && ((error: Error, job: Job) => onDead(error, viewOf(job))),
+    onDead: onDead && (async (error: Error, job: Job) => {
+      // A job that has died in another worker has never reached this one's handler.
+      job.view ??= new QueueJob(job, await validInputOf(queue, job));
+      return await onDead(error, viewOf(job));
+    }),
   };
   const defined = Object.entries(given).filter(([, value]) => value !== undefined);
   const warn = client.warn ?? printWarning;
@@ -129,6 +133,13 @@ export function runnerOf<Input, Output, Data, Result>(
 
 function inputOf(job: Job): unknown {
   return job.value?.length ? job.json() : undefined;
+}
+
+/** Returns undefined if the input is invalid. */
+async function validInputOf({ input }: Pick<QueueOptions, "input">, job: Job): Promise<unknown> {
+  const read = async () =>
+    input ? await validated(input, inputOf(job), "use the input of the job") : inputOf(job);
+  return await read().catch(ignoreBecause("the callback's error is that of the last attempt"));
 }
 
 async function checkOutput(

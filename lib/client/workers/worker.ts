@@ -36,8 +36,10 @@ export class Worker implements AsyncIterable<Job> {
     options: WorkOptions,
     onConnected?: () => void,
     private readonly prepareAgain?: () => Promise<void>,
+    onUnseenDeath?: (error: Error, job: Job) => void,
   ) {
-    this.newPrefetcher = () => new JobPrefetcher(pinnedOf(access), topics, options, onConnected);
+    this.newPrefetcher = () =>
+      new JobPrefetcher(pinnedOf(access), topics, options, onConnected, onUnseenDeath);
     this.prefetcher = this.newPrefetcher();
     this.warn = access.warn ?? printWarning;
   }

@@ -38,6 +38,7 @@ export interface HttpRequest {
     readonly "if-none-match"?: string | undefined;
     readonly "trilog-cluster"?: string | string[] | undefined;
     readonly "trilog-knows-failures"?: string | string[] | undefined;
+    readonly "trilog-takes-deaths"?: string | string[] | undefined;
     readonly "trilog-knows-large-values"?: string | string[] | undefined;
     readonly "trilog-pin"?: string | string[] | undefined;
     readonly "trilog-partition-id"?: string | string[] | undefined;

@@ -7,7 +7,7 @@ import type { Delivery, WorkRequest, WorkSettings } from "../../../lib/protocol/
 import { resultOf, WorkWorld } from "./work_world.ts";
 
 const ENTRY_MS = 50;
-const POLL = { maxJobs: 1, maxWaitMs: 20_000, acceptsEarly: true };
+const POLL = { maxJobs: 1, maxWaitMs: 20_000, isLibrary: true };
 
 class EarlyWorld extends WorkWorld {
   private sequence = 1;
@@ -37,7 +37,7 @@ class EarlyWorld extends WorkWorld {
   }
 
   report(more: Partial<WorkRequest>) {
-    return this.settle(this.call("first", { acceptsEarly: true, ...more }));
+    return this.settle(this.call("first", { isLibrary: true, ...more }));
   }
 }
 

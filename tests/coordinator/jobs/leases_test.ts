@@ -69,6 +69,7 @@ Deno.test("a retried request is answered with the current lease length", async (
     isFair: false,
     warning: null,
     storesLargeValues: false,
+    hasUnseenDeaths: false,
   });
 });
 

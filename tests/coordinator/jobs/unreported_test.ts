@@ -9,7 +9,7 @@ const LEASE_MS = 10_000;
 const TIMEOUT_MS = 1_000;
 /** The coordinator ends a delivery two seconds after its timeout. */
 const TIMED_OUT_MS = TIMEOUT_MS + 2_200;
-const LIBRARY = { acceptsEarly: true };
+const LIBRARY = { isLibrary: true };
 
 function worldOf(jobs: number, more = {}): WorkWorld {
   const world = filled(jobs, { retries: 0, leaseMs: LEASE_MS, ...more });

@@ -101,7 +101,7 @@ Deno.test("a late success does not free the key of an ordered job that runs else
     assertEquals([(await slow.report(job)).lost.length, await stateOf()], [1, "running"]);
   }));
 
-for (const abilities of [{ version: 1 }, { acceptsEarly: true }]) {
+for (const abilities of [{ version: 1 }, { isLibrary: true }]) {
   const [name] = Object.keys(abilities);
   Deno.test(`the late success of a library with ${name} counts only if no call was refused`, () =>
     smallScenario(async (world) => {

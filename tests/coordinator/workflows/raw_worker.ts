@@ -39,7 +39,7 @@ export class RawWorker {
       ...{ group, worker, client: "test", topics: [group], partitionRefs: null, fromEnd: false },
       ...{ settings: UNCHANGED_SETTINGS, results: [], sequence: 0, leased: null, progress: null },
       ...{ maxJobs: 0, maxBytes: 1_000_000, maxWaitMs: 0, immediate: null, version: 0 },
-      ...{ knowsSteps: true, acceptsEarly: false, knowsFailures: true, knowsLargeValues: true },
+      ...{ knowsSteps: true, isLibrary: false, knowsFailures: true, knowsLargeValues: true },
       ...this.fields,
       ...fields,
     }, DEADLINE_MS);

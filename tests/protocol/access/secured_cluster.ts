@@ -67,7 +67,7 @@ export class UserSession {
         knowsSteps: true,
         knowsFailures: false,
         version: 0,
-        acceptsEarly: false,
+        isLibrary: false,
         fromEnd: false,
         results: [],
       },

@@ -70,9 +70,9 @@ export class EarlyAdoption {
   }
 
   /** Returns the deliveries that a request reports, although the tables show their jobs as new. */
-  unrecorded({ acceptsEarly, group: name, topics, leased, results }: WorkRequest): Delivery[] {
+  unrecorded({ isLibrary, group: name, topics, leased, results }: WorkRequest): Delivery[] {
     const { machine } = this.options;
-    if (!acceptsEarly || !mayHaveEarlyJobs(machine.group(name)?.settings)) return [];
+    if (!isLibrary || !mayHaveEarlyJobs(machine.group(name)?.settings)) return [];
     return [...leased ?? [], ...results].filter(({ sharePartition, offset, delivery }) => {
       const owner = machine.sharePartition(sharePartition);
       if (owner?.group !== name || !topics.includes(owner.topic)) return false;

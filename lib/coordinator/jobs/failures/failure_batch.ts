@@ -52,6 +52,13 @@ export const entryFailures = t.record({
 });
 export type EntryFailures = t.Decoded<typeof entryFailures>;
 
+/** A job that has died without a worker that could call `onDead`. */
+export interface UnseenDeath extends Delivery {
+  readonly attempt: number;
+  /** The message of the last attempt's error. */
+  readonly message: string;
+}
+
 export interface WorkerName {
   readonly id: string;
   readonly client: string;

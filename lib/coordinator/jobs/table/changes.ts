@@ -4,6 +4,7 @@
  * fields that its kind needs. Most changes take four bytes.
  */
 
+import type { UnseenDeath } from "../failures/failure_batch.ts";
 import { appended } from "../../../base/collections/short_lists.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { HIGHEST_LEVEL, LATE_SUCCESS_LEVEL } from "../../../base/levels.ts";
@@ -142,6 +143,8 @@ export class JobChanges {
   readonly results = new ResultBatch();
   readonly steps = new StepBatch();
   readonly served = new ServedBatch();
+  /** The jobs that these changes make dead without a running worker. They are not part of the entry. */
+  readonly unseenDeaths: UnseenDeath[] = [];
   /** The new list of stored orphans, or null if it stays the same. */
   orphans: StoredOrphans | null = null;
   /** The number of changes after merging. */

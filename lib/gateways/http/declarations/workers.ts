@@ -247,6 +247,7 @@ export const WORKER_ROUTES = {
         "With `true`, the worker handles an `error` in `steps`. Only such workers get jobs that have one.",
       ),
       ...largeValuesHeader,
+      "Trilog-Takes-Deaths": optional(text, "With `true`, the response may have `deaths`."),
     },
     takes: {
       max: withDefault(whole, 1, `The maximum number of jobs. At most ${MAX_BATCH} are returned.`),
@@ -270,6 +271,13 @@ export const WORKER_ROUTES = {
     rules: { needs: { worker: "sequence", sequence: "worker", held: "worker" } },
     answers: {
       jobs: required(list(leasedJob), "The leased jobs. It is empty if none became ready."),
+      deaths: optional(
+        list(record("UnseenDeath", {
+          job: required(leasedJob, "The job as its last attempt got it. It is not leased."),
+          error: required(text, "The message of that attempt's error."),
+        })),
+        "With `Trilog-Takes-Deaths`, jobs that have died of a crash, an expired lease or a timeout. Each is returned at most once.",
+      ),
       lease_seconds: leaseSeconds,
       timeout_seconds: required(seconds(), "How long each job may run, or 0 without a limit."),
       keeps_results: required(flag, "Whether the group stores the `result` that done takes."),
@@ -331,7 +339,7 @@ export const WORKER_ROUTES = {
     }),
     operation: "completeJobs",
     effect: fencedBy("the lease"),
-    does: "mark a job as done, and store its result",
+    does: "mark a job as done, and store its result; it is `fenced` if it comes too late to count",
   },
   "POST /topics/{topic}/groups/{group}/retry": {
     ...withDetails("FailedJob", { ...pause, ...error, ...abandoned, ...stepsEnded, ...mismatch }),

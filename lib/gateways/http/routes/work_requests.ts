@@ -4,6 +4,8 @@
  * sends that name back, so the routes keep no state and any manager can serve them.
  */
 
+import { claimDeath } from "../../../client/workers/death_claims.ts";
+import type { UnseenDeadJob } from "../../../protocol/jobs/work.ts";
 import { delegatedPartitions } from "../../../protocol/access/delegation.ts";
 import {
   callCoordinatorPartition,
@@ -23,6 +25,7 @@ import { type ApiClient, type Exchange, topicOf } from "../exchange.ts";
 import { knowsLargeValues } from "../message.ts";
 
 const MAX_RESPONSE_BYTES = 1024 * 1024;
+const MAX_DEATHS = 20;
 
 type WorkFields =
   & Pick<WorkRequest, "worker">
@@ -56,7 +59,7 @@ export function sendWorkRequest(
     maxWaitMs: 0,
     progress: null,
     knowsSteps: true,
-    acceptsEarly: false,
+    isLibrary: false,
     knowsFailures: exchange.headers["trilog-knows-failures"] === "true",
     knowsLargeValues: knowsLargeValues(exchange),
     version: work.maxJobs ? exchange.parameters.optionalWhole("version") ?? 0 : 0,
@@ -74,6 +77,25 @@ export function sendWorkRequest(
   const access = { ...partitions, managers: client.managers };
   const coordinator = coordinatorPartitionOf(group);
   return callCoordinatorPartition(access, coordinator, workMethod, request, bounds, topics);
+}
+
+/** Claims jobs that have died without a report, if the worker asks for them. They delay its jobs. */
+export async function claimDeaths(client: ApiClient, exchange: Exchange): Promise<UnseenDeadJob[]> {
+  if (exchange.headers["trilog-takes-deaths"] !== "true") return [];
+  const access = delegatedPartitions(client, exchange.principal, exchange.from);
+  const claim = {
+    group: exchange.parameters.text("group"),
+    topics: [topicOf(exchange)],
+    version: exchange.parameters.optionalWhole("version") ?? 0,
+  };
+  const deaths: UnseenDeadJob[] = [];
+  for (let bytes = 0; deaths.length < MAX_DEATHS && bytes < MAX_RESPONSE_BYTES;) {
+    const death = await claimDeath(access, claim);
+    if (death === null) break;
+    deaths.push(death);
+    bytes += death.job.value?.length ?? 0;
+  }
+  return deaths;
 }
 
 /** Returns the id of a worker that exists for only one poll. */

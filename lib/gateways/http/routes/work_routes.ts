@@ -34,7 +34,7 @@ import { messageFields, recordFields } from "./message_fields.ts";
 import { optionalMs } from "../schema/schema.ts";
 import { type GivenMessage, parentFields, sentMessageOf } from "./step_fields.ts";
 import { TakenGroups } from "./taken_groups.ts";
-import { formatJobName, parseJobName, sendWorkRequest } from "./work_requests.ts";
+import { claimDeaths, formatJobName, parseJobName, sendWorkRequest } from "./work_requests.ts";
 
 interface OutcomeDetails {
   readonly pause_seconds?: number;
@@ -80,8 +80,15 @@ export function workHandlers(client: ApiClient): Handlers<typeof WORKER_ROUTES> 
         () => poll.take(Math.min(MAX_BATCH, max), longPollMs(wait_seconds)),
       );
       const retries = response.retries!;
+      const deaths = response.hasUnseenDeaths ? await claimDeaths(client, exchange) : [];
       return success({
         jobs: response.jobs.map((job) => fieldsOf(job, poll.worker, group, retries)),
+        ...deaths.length > 0 && {
+          deaths: deaths.map(({ job, message }) => ({
+            job: fieldsOf(job, poll.worker, group, retries),
+            error: message,
+          })),
+        },
         lease_seconds: response.leaseMs / 1_000,
         timeout_seconds: response.timeoutMs / 1_000,
         keeps_results: response.keepsResults,

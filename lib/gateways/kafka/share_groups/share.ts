@@ -424,7 +424,7 @@ class ShareRequests {
       knowsFailures: false,
       knowsLargeValues: false,
       version: 0,
-      acceptsEarly: false,
+      isLibrary: false,
       settings: isFirstRequest ? await initialSettings(this.host, group) : UNCHANGED_SETTINGS,
     };
     const bounds = { deadlineMs: REQUEST_TIMEOUT_MS + work.maxWaitMs, signal: context.peer.signal };

@@ -125,7 +125,7 @@ export async function changeShareGroup(
     knowsFailures: false,
     knowsLargeValues: false,
     version: 0,
-    acceptsEarly: false,
+    isLibrary: false,
   };
   // The settings are sent in the request of a temporary worker. That worker holds no deliveries
   // (`leased`) and requests none, so it leaves the group immediately.

@@ -56,6 +56,8 @@ class Assignment:
     #: The jobs that the process has not ended, and those of them that it has not started.
     open: set[str] = field(default_factory=set)
     unstarted: set[str] = field(default_factory=set)
+    #: The open jobs that become dead if they fail.
+    last_attempts: set[str] = field(default_factory=set)
     #: The open jobs whose runs have given up their slots.
     vacated: set[str] = field(default_factory=set)
     #: The jobs that were released at their deadlines, until the process has dropped them too.

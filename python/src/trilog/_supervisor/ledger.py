@@ -41,6 +41,8 @@ class Ledger:
         self._turns = turns
         self._on_change = on_change
         self._paused_until = 0.0
+        #: The dead jobs that have arrived while no process could call `on_dead`.
+        self._deaths: list[Fields] = []
         self.assignments: list[Assignment] = []
         self._deadlines = Deadlines(leases, self._give_up) if abort_when_cut_off else None
         self.renewals = Renewals(leases, self._lose, self.leave_cluster, self._deadlines)
@@ -51,6 +53,9 @@ class Ledger:
             return None
         return self._demand.of(self._accepting(), len(self._leases.names))
 
+    def takes_deaths(self) -> bool:
+        return any(one.plan.has_on_dead for one in self._accepting())
+
     def _accepting(self) -> list[Assignment]:
         return [one for one in self.assignments if one.accepts_jobs]
 
@@ -60,6 +65,7 @@ class Ledger:
         self._demand.is_fair = response.get("fair", False)
         self.renewals.schedule()
         accepting, jobs = self._accepting(), response.pop("jobs")
+        self._deaths += response.pop("deaths", [])
         if self._deadlines is not None:
             self._deadlines.confirm((job["job"] for job in jobs), time.monotonic())
         shares: defaultdict[Assignment, list[Fields]] = defaultdict(list)
@@ -70,10 +76,17 @@ class Ledger:
                 continue
             emptiest.open.add(job["job"])
             emptiest.unstarted.add(job["job"])
+            if job["last_attempt"]:
+                emptiest.last_attempts.add(job["job"])
             shares[emptiest].append(job)
         deadline = time.monotonic() + START_SECONDS
         cluster = self._leases.cluster
         terms = cast(Terms, {**response, "start_deadline": deadline, "cluster": cluster})
+        if self._deaths and (
+            told := next((one for one in accepting if one.plan.has_on_dead), None)
+        ):
+            told.process.link.send(("deaths", told.number, self._deaths, terms))
+            self._deaths = []
         had_room = {job["job"] for job in jobs[:immediate]}
         for assignment, share in shares.items():
             if not assignment.deliveries:
@@ -156,7 +169,9 @@ class Ledger:
         """Fails an attempt whose process cannot do so itself."""
         if name in assignment.open:
             route = "retry" if name in self._leases.names else None
-            self._close(assignment, name, route, {"error": message})
+            # If an abandoned job dies, the cluster tells a process that can call `on_dead`.
+            is_last = name in assignment.last_attempts
+            self._close(assignment, name, route, {"error": message, "abandoned": is_last})
 
     def remove(self, assignment: Assignment, crash: str | None) -> None:
         """Releases the jobs of a process that has ended. A `crash` fails those that had started."""
@@ -174,6 +189,7 @@ class Ledger:
         assignment.open.discard(name)
         assignment.unstarted.discard(name)
         assignment.vacated.discard(name)
+        assignment.last_attempts.discard(name)
         self.renewals.forget_progress(name)
         if route is None:
             self._leases.names.discard(name)

@@ -28,6 +28,7 @@ _WARNING_INTERVAL_SECONDS = 3600
 _NO_JOBS = {"max": 0, "immediate": 0}
 #: Only a worker that says so gets the jobs that have stored the failure of a step, or large values.
 _CAPABILITIES = {"trilog-knows-failures": "true", "trilog-knows-large-values": "true"}
+_WITH_DEATHS = {**_CAPABILITIES, "trilog-takes-deaths": "true"}
 
 
 class Polls:
@@ -36,6 +37,7 @@ class Polls:
         leases: Leases,
         worker_name: str,
         demand: Callable[[], Fields | None],
+        takes_deaths: Callable[[], bool],
         on_response: Callable[[Fields, int], None],
         on_restored: Callable[[str], None],
         on_arrival: Callable[[], None],
@@ -45,6 +47,7 @@ class Polls:
         self._identity = leases.identity
         self._worker_name = worker_name
         self._demand = demand
+        self._takes_deaths = takes_deaths
         self._on_response = on_response
         self._on_restored = on_restored
         self._on_arrival = on_arrival
@@ -168,6 +171,8 @@ class Polls:
             fields = self._identity.next_request(demand, self._leases.names)
             return fields
 
+        # The response to a request for no jobs is not passed on.
+        takes_deaths = demand["max"] > 0 and self._takes_deaths()
         path = queue.lease_path("take")
         limit = response_timeout or RESPONSE_TIMEOUT + wait_seconds
         request = Request(
@@ -179,7 +184,7 @@ class Polls:
             is_obsolete,
             next_fields=after_failure,
             cluster=self._cluster,
-            headers=_CAPABILITIES,
+            headers=_WITH_DEATHS if takes_deaths else _CAPABILITIES,
             new_reader=lambda: ArrivalReader(self._record_arrival),
         )
         try:

@@ -32,7 +32,13 @@ class ServedQueue:
         name = options.name or default_name()
         ledger, on_arrival = self.ledger, self.ledger.renewals.schedule
         self._polls = Polls(
-            leases, name, ledger.demand, ledger.receive, ledger.leave_cluster, on_arrival
+            leases,
+            name,
+            ledger.demand,
+            ledger.takes_deaths,
+            ledger.receive,
+            ledger.leave_cluster,
+            on_arrival,
         )
         self.is_ready = False
         self.polling = spawn(self._poll(leases, on_ready))

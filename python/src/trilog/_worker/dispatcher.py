@@ -121,6 +121,10 @@ class Dispatcher:
         if self._lifetime.is_over:
             self._lifetime.alarm.set()
 
+    def add_deaths(self, deaths: list[Fields], terms: Terms) -> None:
+        for death in deaths:
+            self.hooks.add_death(Attempt(self, self.queue, death["job"], terms), death["error"])
+
     def next(self) -> Attempt | None:
         """Gives a free slot to an attempt. Its runner must call `begin`, and always `finish`."""
         with self._lock:

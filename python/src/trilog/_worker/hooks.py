@@ -15,6 +15,7 @@ from .._job import BaseJob
 from .._logs import running_attempt
 from .._options import Fields
 from .context import ApplicationContext
+from .outcomes import input_of
 from .protocol import may_fail
 from .thread_end import start_application_thread
 
@@ -75,6 +76,15 @@ class Hooks:
             self._add("on_dead", error, ending)
         del self._unconfirmed[result["job"]]
         self._on_idle()
+
+    def add_death(self, attempt: Attempt, message: str) -> None:
+        """The attempt has ended in another process, which could not call `on_dead`."""
+        try:
+            data = input_of(attempt)
+        except Exception:
+            data = None
+        ending = _Ending(attempt, BaseJob(attempt, data), None)
+        self._add("on_dead", RuntimeError(message), ending)
 
     def _add(self, name: str, error: BaseException, ending: _Ending) -> None:
         if name not in self._functions:

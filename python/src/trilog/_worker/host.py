@@ -206,6 +206,8 @@ class Host:
             case "jobs", number, jobs, terms:
                 self._dispatchers[number].add(jobs, terms)
                 self._runners[number].start_jobs()
+            case "deaths", number, deaths, terms:
+                self._dispatchers[number].add_deaths(deaths, terms)
             case "lost", number, names:
                 self._dispatchers[number].lose(names)
             case "reported", number, result:

@@ -39,6 +39,7 @@ class Plan:
     queue: Definition
     concurrency: int
     has_hooks: bool
+    has_on_dead: bool = False
 
     @classmethod
     def of(cls, queue: Definition, concurrency: int) -> Plan:
@@ -53,7 +54,7 @@ class Plan:
         name, partitions, settings, event, start = json.loads(dumps(declared, "start the worker"))
         bare = Definition(connection, name, None, None, partitions, settings)
         bare.event, bare.start, bare.version = event, start, queue.version
-        return cls(bare, concurrency, bool(queue.hooks))
+        return cls(bare, concurrency, bool(queue.hooks), "on_dead" in queue.hooks)
 
 
 class HardLimit(TypedDict):
@@ -96,6 +97,8 @@ FromHandlers = (
 
 FromSupervisor = (
     tuple[Literal["jobs"], int, list[Fields], Terms]
+    # Jobs that have died without a process that could call `on_dead`.
+    | tuple[Literal["deaths"], int, list[Fields], Terms]
     # The names of the jobs whose leases could not be renewed.
     | tuple[Literal["lost"], int, set[str]]
     # The cluster's response to one outcome.

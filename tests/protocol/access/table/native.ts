@@ -276,7 +276,7 @@ const worker = {
     immediate: null,
     progress: null,
     knowsSteps: true,
-    acceptsEarly: false,
+    isLibrary: false,
     knowsFailures: false,
     version: 0,
   },
@@ -292,6 +292,9 @@ const workGroupRows: readonly Row[] = [
   row(INSPECT, protocol.describeWorkMethod, workGroup, { note: OWN_TOPICS }),
   row("inspect any", protocol.describeWorkMethod, settingsOnly, { note: "a group without topics" }),
   row(CONSUME, protocol.traceJobMethod, workGroup, { note: OWN_TOPICS }),
+  row(CONSUME, protocol.claimDeathMethod, async (user) => {
+    return { ...await workGroup(user), topics: [], version: 0 };
+  }, { note: OWN_TOPICS }),
   row(CONSUME, protocol.saveSharePartitionMethod, async (user) => {
     return { ...await workGroup(user), knowsSteps: true };
   }, { note: OWN_TOPICS }),

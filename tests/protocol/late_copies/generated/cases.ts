@@ -651,7 +651,7 @@ export const DROPPED_CASES: readonly Case[] = [
         ...{ worker: name, client: "test", topics: [name], partitionRefs: null, fromEnd: false },
         ...{ settings: configuration.settings, sequence: 1, results: [], leased: [] },
         ...{ maxJobs: 0, maxBytes: 0, maxWaitMs: 0, immediate: null, progress: null },
-        ...{ knowsSteps: true, acceptsEarly: false, knowsFailures: true },
+        ...{ knowsSteps: true, isLibrary: false, knowsFailures: true },
       }),
     ])
   ),

@@ -182,7 +182,7 @@ const EMPTY_REQUEST = {
   knowsFailures: false,
   knowsLargeValues: false,
   version: 0,
-  acceptsEarly: false,
+  isLibrary: false,
 };
 
 function doneResult(delivery: Delivery): WorkRequest["results"][number] {
