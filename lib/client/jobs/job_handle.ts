@@ -84,8 +84,8 @@ export function resultTextOf(
   howToKeepResults: string = "Set its keepResultsMs with configure",
 ): string | null {
   const { state, value } = job;
-  if (state === "done") return value;
-  if (hasEnded(state) && state !== "forgotten") throw new JobFailedError(job);
+  if (state === "done" && (keepsResults || value !== null)) return value;
+  if (hasEnded(state) && state !== "forgotten" && state !== "done") throw new JobFailedError(job);
   const action = `Cannot get the result of job ${formatJobAddress(job)}`;
   if (!keepsResults) {
     const reason = sentence`${groupNoun(group)} keeps no results. ${howToKeepResults}`;

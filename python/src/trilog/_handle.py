@@ -129,9 +129,9 @@ class _Wait:
         while response["keeps_results"] and not response["job"]["ended"]:
             response = yield from self._poll()
         status = self.status_of(response)
-        if status.state == "done":
+        if status.state == "done" and (response["keeps_results"] or status.result is not None):
             return status.result
-        if status.ended and status.state != "forgotten":
+        if status.ended and status.state not in ("forgotten", "done"):
             raise JobFailedError(status)
         action = f"Cannot get the result of job {status.address}"
         if not response["keeps_results"]:
