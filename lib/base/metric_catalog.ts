@@ -493,7 +493,7 @@ const JOB_METRICS = {
     "reason",
   ),
   trilog_jobs_need_newer_worker: gauge(
-    "Jobs with a failed step or large values that were postponed, because only older workers asked for jobs.",
+    "Jobs that have begun and were postponed, because no worker that asked for jobs can replay their steps.",
     "group",
   ),
   trilog_jobs_held: gauge(

@@ -11,9 +11,8 @@ export interface RerunOptions {
    */
   readonly tag?: string | undefined;
   /**
-   * Whether a dead original is cancelled even if it has a parent, children or signals, as it always is
-   * in a queue or a subscription. Its children are then cancelled, and the rerun gets its unconsumed signals. It
-   * defaults to false.
+   * A dead original is always cancelled, with its children, and the rerun gets its unconsumed signals.
+   * Only a server of 0.10.0 needs this option for that, unless the queue is one of its workflows.
    */
   readonly cancelOriginals?: boolean | undefined;
   /**

@@ -19,7 +19,7 @@ import {
   lifetimeOf,
 } from "./job_record.ts";
 import { cancellingCountOf, mustAwaitCancelled } from "./replacements.ts";
-import type { JobVersions } from "../../protocol/jobs/job_versions.ts";
+import { type JobVersions, postponementReason } from "../../protocol/jobs/job_versions.ts";
 
 /** The delay grows with the number of postponed jobs, which bounds the changes per second. */
 const DELAY_PER_JOB_MS = 10;
@@ -34,11 +34,15 @@ type Need = number | Ability;
 const MISSING_ABILITIES: Record<Ability, string> = {
   steps: "begun their steps, which this worker cannot replay. They wait for a worker that uses " +
     "one of trilog's libraries or its HTTP API",
-  failures: "a failed step, which this worker cannot replay. They wait for a worker with the " +
-    "library of version 0.8.0 or later",
-  large_values: "large values, which this worker cannot read. They wait for a worker with the " +
-    "library of version 0.10.0 or later",
+  failures: "a failed step, which this worker cannot replay. They wait for a worker that " +
+    "sends the header Trilog-Knows-Failures",
+  large_values: "large values, which this worker cannot read. They wait for a worker that " +
+    "sends the header Trilog-Knows-Large-Values",
 };
+
+const UNREPLAYABLE =
+  "The job has begun its steps, which the workers that have asked for it cannot " +
+  "replay. Start a worker with one of trilog's libraries";
 
 export class PostponedJobs {
   /** The jobs that this leader has postponed since their last delivery, by offset. */
@@ -86,10 +90,11 @@ export class PostponedJobs {
     return this.needsOf(group).filter((need) => typeof need === "string").length;
   }
 
-  /** Returns the version that a postponed job waits for, or null if it waits for none. */
-  versionAwaitedBy(owner: SharePartition, offset: number): number | null {
+  /** Returns why a job is postponed for the workers that have asked, or null if it is not. */
+  reasonFor(owner: SharePartition, offset: number): string | null {
     const need = this.postponed.get(owner)?.get(offset);
-    return typeof need === "number" ? need : null;
+    if (need === undefined) return null;
+    return typeof need === "number" ? postponementReason(need) : UNREPLAYABLE;
   }
 
   /** Returns the number of jobs that wait for a higher version, and the one that would run all. */

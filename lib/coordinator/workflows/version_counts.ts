@@ -3,7 +3,6 @@
 import {
   type JobVersions,
   type Obstacle,
-  postponementReason,
   replacementReason,
 } from "../../protocol/jobs/job_versions.ts";
 import type { GroupMachine } from "../machine.ts";
@@ -28,12 +27,12 @@ export function obstacleOf(
     const { ordered } = machine.group(owner.group)!.settings;
     return { kind: "postponed", reason: replacementReason(awaits, ordered), awaits };
   }
-  const lifetime = machine.records.get(owner.number, offset)?.lifetime;
-  const state = lifetime && owner.table.at(offset)?.state;
-  if (!lifetime || state === "dead" || state === "copied") return null;
-  const version = postponedJobs.versionAwaitedBy(owner, offset);
-  if (version !== null) return { kind: "postponed", reason: postponementReason(version) };
-  const { mismatch } = lifetime;
+  const record = machine.records.get(owner.number, offset);
+  const state = record && owner.table.at(offset)?.state;
+  if (!record || state === "dead" || state === "copied") return null;
+  const reason = postponedJobs.reasonFor(owner, offset);
+  if (reason !== null) return { kind: "postponed", reason };
+  const mismatch = record.lifetime?.mismatch ?? null;
   return mismatch && { kind: mismatch.isHeld ? "held" : "stopped", reason: mismatch.reason };
 }
 

@@ -136,7 +136,6 @@ function queueRoute(client: Client): Route {
         isDebounced: Boolean(debounce),
       },
       hasSteps: settings.steps,
-      isWorkflow: settings.workflow,
       hasLogs: Boolean(settings.history?.logTopic),
       mayConsume,
       ownTopics: mayDelete ? ownTopics : null,

@@ -49,5 +49,5 @@ processes.test("the commands show versions and obstacles, and say what they leav
     ...words(`work orders --group orders --bootstrap ${cluster.bootstrap} -- true`),
   );
   await worker.line("stderr", /have begun their steps, which this worker cannot replay/);
-  assertMatch(await text("job list orders"), /orders\/0\/5 +(delayed|ready)/);
+  assertEquals((await json("job show orders orders/0/5")).obstacle.kind, "postponed");
 });

@@ -68,17 +68,17 @@ export const STEP_FINDINGS = {
   jobs_need_newer_worker: {
     level: "suspect",
     meaning:
-      "Jobs with a failed step or large values wait, because the workers of their queue are too old.",
-    label: "workers too old",
+      "Jobs that have begun wait, because the workers of their queue cannot replay their steps.",
+    label: "workers without steps",
     alert: {
       name: "TrilogJobsNeedNewerWorker",
       expression: ["max by (job, group) (trilog_jobs_need_newer_worker) > 0"],
       duration: "5m",
       severity: "warning",
-      summary: "Jobs of queue {{ $labels.group }} wait for a newer worker",
+      summary: "Jobs of queue {{ $labels.group }} wait for a worker that can replay their steps",
       description:
-        "A job with a stored failure or large values goes only to a worker that supports them. " +
-        "Start a worker with the library of version 0.10.0 or later.",
+        "A job that has begun its steps goes only to a worker that supports them, which " +
+        "`trilog work` and Kafka's consumers do not. Start a worker with one of trilog's libraries.",
     },
   },
   jobs_held: {

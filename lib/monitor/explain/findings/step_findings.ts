@@ -79,13 +79,13 @@ function olderWorkers({ group, terms, postponedJobs }: Report): Statement | null
   if (postponedJobs === 0) return null;
   return {
     code: "jobs_need_newer_worker",
-    text: `${terms.leading} has ${counted(postponedJobs, "job")} with a failed step or large ` +
-      "values, which its workers are too old to run",
+    text: `${terms.leading} has ${counted(postponedJobs, "job")} with steps that its workers ` +
+      "cannot replay",
     fact:
-      "delivers such jobs only to workers that declare support for stored failures and large values",
+      "delivers a job that has begun only to workers that support its steps, failures and values",
     advice:
-      "Nothing is lost. Start a worker with the library of version 0.10.0 or later, or an HTTP " +
-      "worker that sends Trilog-Knows-Failures and Trilog-Knows-Large-Values. To see the jobs",
+      "Nothing is lost. Start a worker with one of trilog's libraries, or an HTTP worker that " +
+      "sends Trilog-Knows-Failures and Trilog-Knows-Large-Values. To see the jobs",
     args: `job list ${argumentWord(group)} --state delayed`,
   };
 }

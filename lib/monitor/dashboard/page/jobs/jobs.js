@@ -118,7 +118,7 @@ function Queue({ queue, queues, segments, jobKey, changes }) {
         <${Percentiles} statistics=${statistics} />
         <${Totals} counts=${counts} />
       </section>
-      ${actions.isWorkflow &&
+      ${actions.hasSteps &&
         html`<${QueueVersions} group=${group} revision=${actions.revision} />`}
       <section class="card">
         <${Tabs} ...${shared} statistics=${statistics} chosen=${tab} jobKey=${jobKey} />

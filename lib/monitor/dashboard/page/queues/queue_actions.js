@@ -58,6 +58,6 @@ export function useAbilities({ group, topics }, revision) {
   const isAssumed = failure !== null;
   const { hasSteps = false, hasLogs = false, mayConsume = isAssumed, mayProduce } = answer ?? {};
   const sendableTopics = topics.filter((topic) => mayProduce?.includes(topic) ?? isAssumed);
-  const { isWorkflow = false, ownTopics = null, limits = null } = answer ?? {};
-  return { hasSteps, isWorkflow, hasLogs, mayConsume, sendableTopics, ownTopics, limits };
+  const { ownTopics = null, limits = null } = answer ?? {};
+  return { hasSteps, hasLogs, mayConsume, sendableTopics, ownTopics, limits };
 }

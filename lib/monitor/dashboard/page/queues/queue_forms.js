@@ -45,22 +45,16 @@ export function KeepHistoryDialog({ group, keepResultsSeconds, perform, close })
   `;
 }
 
-/**
- * Deletes a queue in the same order as the libraries do. Its topic comes first, because the finished
- * jobs could run again if it remained without its group. The call can be repeated after a failure.
- */
+/** A subscription or another group has no topic of its own, so only its history goes with it. */
 async function deleteQueue(group, topics) {
-  const description = await callApi(groupPath(group)).catch(nullIf("no_such_group"));
-  if (description?.workers.length > 0) {
-    const reason =
-      "stop its workers first. A dead worker counts as running until its lease expires";
-    throw new Error(`Cannot delete queue ${group}: ${reason}`);
-  }
-  for (const name of topics) {
+  const isQueue = topics.includes(group);
+  const path = isQueue ? `/queues/${encodeURIComponent(group)}` : groupPath(group);
+  const response = await callApi(path, {}, "DELETE").catch(nullIf("no_such_group"));
+  for (const name of isQueue ? [] : topics) {
     await callApi("/topics", { name }, "DELETE").catch(nullIf("no_such_topic"));
   }
-  await callApi(groupPath(group), {}, "DELETE").catch(nullIf("no_such_group"));
-  return `Queue ${group} was deleted.`;
+  return [`Queue ${group} was deleted`, ...response?.warnings ?? []]
+    .map((sentence) => `${sentence}.`).join(" ");
 }
 
 /** `deletedTopics` are deleted with the group, and `keptTopics` are those that it reads besides. */
@@ -70,7 +64,7 @@ export function DeleteQueueDialog({ group, deletedTopics, keptTopics, perform, c
     throw new Error(`Cannot delete queue ${group}: the name that you typed is different`);
   };
   const text = [
-    "This deletes its settings, its results and the states of its jobs, and cannot be undone.",
+    "This cancels its jobs, deletes its settings and its results, and cannot be undone.",
     deletedTopics.length > 0 &&
     `These topics are deleted with all their messages: ${deletedTopics.join(", ")}.`,
     keptTopics.length > 0 &&

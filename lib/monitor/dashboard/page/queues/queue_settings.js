@@ -114,7 +114,7 @@ export function QueueSettings({ queue, queues, actions }) {
   `;
 }
 
-/** A topic remains if another queue takes jobs from it. */
+/** A topic remains if another queue takes jobs from it. The server refuses that for a queue's own. */
 function deletionOf({ group, topics }, queues, ownTopics) {
   const shared = queues.flatMap((other) => other.group === group ? [] : other.topics);
   const deletedTopics = ownTopics.filter((topic) => !shared.includes(topic));
