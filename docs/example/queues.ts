@@ -24,8 +24,7 @@ const settings = {
 };
 
 /** Counts the words of an upload. */
-export const counts = client.workflow("counts", {
-  version: 1,
+export const counts = client.queue("counts", {
   input: z.object({ upload: uploadId }),
   output: z.object({
     words: z.number(),
@@ -35,18 +34,16 @@ export const counts = client.workflow("counts", {
 });
 
 /** Deletes an upload. */
-export const removals = client.workflow("removals", {
-  version: 1,
+export const removals = client.queue("removals", {
   input: z.object({ upload: uploadId }),
   ...settings,
 });
 
 /** Reports the number of uploads. Its worker is reporter.py. */
-export const reports = client.workflow<{ to: string }>("reports", { ...settings, version: 1 });
+export const reports = client.queue<{ to: string }>("reports", settings);
 
 /** Sends an e-mail. Its jobs come from Python, so only the validator can check them. */
-export const mail = client.workflow("mail", {
-  version: 1,
+export const mail = client.queue("mail", {
   input: z.object({ to: z.email(), subject: z.string() }),
   ...settings,
 });

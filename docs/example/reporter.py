@@ -19,8 +19,8 @@ class Report:
 
 tracing.start()
 client = trilog.Client(opentelemetry=True)
-reports = client.workflow("reports", input=Report, lease=5, longest_backoff=60, version=1)
-mail = client.workflow("mail", version=1)
+reports = client.queue("reports", input=Report, lease=5, longest_backoff=60)
+mail = client.queue("mail")
 
 
 @reports.handler

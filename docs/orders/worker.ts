@@ -16,12 +16,11 @@ await client.createTopic("shipments", { ifNotExists: true });
 
 /** With a short lease, the jobs of a killed worker soon run again. */
 const settings = { leaseMs: 2_000, backoffMs: 100, retries: 20 };
-const orders = client.workflow<Order, string>("orders", {
-  version: 1,
+const orders = client.queue<Order, string>("orders", {
   ...settings,
   outcomes: "order-outcomes",
 });
-const packing = client.workflow<string, string>("packing", { ...settings, version: 1 });
+const packing = client.queue<string, string>("packing", settings);
 
 /** Asks a service to create something, and returns its id. The key makes a repetition harmless. */
 async function create(kind: string, subject: string, idempotencyKey: string): Promise<string> {

@@ -38,7 +38,7 @@ export const LIBRARIES: readonly Library[] = [
         "JobLogLine PermanentError DoneOptions PauseOptions FailureOptions StopProcessingOptions",
       "Managing jobs": "JobGroup JobGroupOptions JobGroupSettings JobRate JobGroupSummary " +
         "JobGroupDescription JobWorker JobCounts JobState JobReference JobFilter JobListOptions " +
-        "JobRetryFilter JobRetryOptions JobCancelOptions " +
+        "SettingOverride JobRetryFilter JobRetryOptions JobCancelOptions " +
         "RerunOptions RerunReport LeftOutJobs LeftOutReason StillDeadJobs StillDeadReason " +
         "JobPage JobDetails JobAttempt JobAddress parseJobAddress formatJobAddress " +
         "JobKeyListOptions JobKeyList JobKeyCounts",

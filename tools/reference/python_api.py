@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 #: A module without `__all__` exports everything that it declares without an underscore.
@@ -267,7 +268,8 @@ def unexported_types(exported: set[str]) -> Iterator[Declaration]:
 
 def define_functions(*paths: str) -> Json:
     """Defines functions such as `trilog.__main__:_parser` without importing their modules."""
-    namespace: Json = {"argparse": argparse}
+    # The reference prints no defaults of flags, so their class need not be imported.
+    namespace: Json = {"argparse": argparse, "WorkerOptions": SimpleNamespace(hard_timeout=None)}
     for path in paths:
         module, _, name = path.partition(":")
         node = resolve(read_module(module), name).node

@@ -20,10 +20,10 @@ export const PYTHON_MODULES: readonly Library[] = [
       "Searching for jobs": "SearchFilter SearchPage FoundJob SearchOmission JobHistory LogLine " +
         "Timeline TimelineStep TimelineChild StepFailure PendingSignal RerunReport LeftOutJobs " +
         "StillDeadJobs",
-      "Returned dictionaries": "QueueDict CountsDict SettingsDict RateDict PerKeyDict " +
-        "DebounceDict HistoryDict WorkerDict JobDict FailedAttemptDict TimelineDict ParentDict " +
-        "TimelineStepDict TimelineChildDict StepFailureDict PendingSignalDict LifetimeDict " +
-        "MismatchDict EndMessageDict ObstacleDict",
+      "Returned dictionaries": "QueueDict CountsDict SettingsDict OverrideDict RateDict " +
+        "PerKeyDict DebounceDict HistoryDict WorkerDict JobDict FailedAttemptDict " +
+        "TimelineDict ParentDict TimelineStepDict TimelineChildDict StepFailureDict " +
+        "PendingSignalDict LifetimeDict MismatchDict EndMessageDict ObstacleDict",
       "Producers and consumers": "Producer Consumer Message Reader ReaderOptions Record",
       "The key-value store": "KeyValueStore KvWriteOptions KvEntry KvPage KvChange Feed",
       "Locks": "Lock LockOptions LockHolder Fence",
