@@ -1,6 +1,6 @@
 /**
  * The README's figures must be those of what the production page sets up, which is a workflow with its
- * defaults. These tests check that no benchmark that it quotes has a plain queue as its first row.
+ * defaults. These tests check that no benchmark that it quotes has a queue without a history as its first row.
  */
 
 import { assertEquals, assertMatch } from "@std/assert";
@@ -20,10 +20,10 @@ const SOURCES: Record<string, string[]> = {
 
 const read = (...path: string[]) => Deno.readTextFileSync(join(ROOT, ...path));
 
-/** A plain queue must be asked for with `isPlain`, and a workflow keeps its history. */
+/** A queue keeps its history unless `omitsHistory` is set. In 0.10.0, only `workflow` has the defaults. */
 function departsFromDefaults(line: string): boolean {
-  const isPlain = /\.queue[<(]/.test(line) && !/\bisPlain \?|\bif is_plain else/.test(line);
-  return isPlain || /\bhistory\s*[:=]|\bopen(Workflow|QueueWithSteps)\b/.test(line);
+  if (/\bomitsHistory \?|\bif omits_history else/.test(line)) return false;
+  return /\.queue[<(]|\bhistory\s*[:=]|\bopen(WithoutHistory|LeanQueue)\b/.test(line);
 }
 
 Deno.test("the files behind every row of the README's figures are known", () => {
@@ -45,7 +45,7 @@ Deno.test("a quoted benchmark opens a workflow with its defaults, unless it is t
   assertEquals(faults, []);
 });
 
-Deno.test("the check finds a plain queue, and a workflow without its history", () => {
+Deno.test("the check finds a queue without a history, and a workflow without its history", () => {
   const lines = [
     'client.queue<string>("a")',
     'trilog.Client().queue("a")',
@@ -55,16 +55,16 @@ Deno.test("the check finds a plain queue, and a workflow without its history", (
   assertEquals(lines.filter(departsFromDefaults), lines);
 });
 
-Deno.test("a plain queue is asked for only after the first row", async () => {
+Deno.test("a queue without a history is asked for only after the first row", async () => {
   const systems = await findSystems([{ title: "a", program: Deno.execPath() }], [""], [
     "plain",
     "builds",
   ]);
-  assertEquals(systems.map(({ title }) => title), ["a", "a, plain queues"]);
+  assertEquals(systems.map(({ title }) => title), ["a", "a, queues without a history"]);
   const firstRows = read("tools/bench/python/celery.ts").matchAll(
     /subjects = \{\n(?: *\/\/.*\n)*(.*)/g,
   );
-  assertEquals([...firstRows].map(([, row]) => row.includes("PLAIN_QUEUE")), [false, false]);
+  assertEquals([...firstRows].map(([, row]) => row.includes("NO_HISTORY")), [false, false]);
   assertMatch(
     read("tools/bench/jobs/everyday.ts"),
     /subjects\.push\(await startTrilog\(.*"workflow"/,

@@ -13,7 +13,7 @@ Deno.test("each target is judged in its own direction, by the ratios of the same
   }, "old");
   assertEquals(rows[0].slice(1), [
     "4.00",
-    "a plain queue: 3.00",
+    "a queue without a history: 3.00",
     "1.00 (1.00 to 2.00)",
     "at most 1.15: met",
     "0.50 (0.50 to 0.50)",

@@ -5,8 +5,8 @@
  * control. It prints medians and writes no file.
  *
  *     --only LOAD,...   any of jobs, results, steps, children, ids, ids-one-server, delays, failovers,
- *                       http, trickle, bulk, sqs, commands, python, python-worker, workflow-steps,
- *                       workflow-ids, everyday, which needs Node.js, and steady, which needs Go
+ *                       http, trickle, bulk, sqs, commands, python, python-worker, backlog,
+ *                       lean-backlog, everyday, which needs Node.js, and steady, which needs Go
  *                       (default: all)
  *     --starts N        how often the servers are started afresh (default 4)
  *     --rounds N        the number of measurements after each start (default 5)
@@ -16,6 +16,8 @@
  * tools/bench/README.md describes results, steps, children, everyday and steady. The other loads are:
  *
  * - `jobs` is a backlog without results, and `python-worker` gives one to a Python worker.
+ * - `backlog` and `lean-backlog` run 50,000 waiting jobs on one server, with ten workers in one process
+ *   that run 100 each at a time. The second has `history: false` and `keepResultsMs: 0`.
  * - `ids` and `ids-one-server` let 1,000 concurrent callers add 10,000 jobs without ids, and then as
  *   many with new ids.
  * - `delays` adds 100 jobs that are due 13 ms apart, and measures how late their handlers start.
@@ -40,8 +42,19 @@ import {
   report,
 } from "./figures.ts";
 import { trilogJobs } from "./job_queues.ts";
-import { type OpenQueue, openQueueWithSteps, openWorkflow } from "./open_queue.ts";
-import { concurrentAdds, delayedJobs, failovers, type Round } from "./jobs/build_loads.ts";
+import {
+  openDefaultWorkflow,
+  openLeanQueue,
+  type OpenQueue,
+  openWithoutHistory,
+} from "./open_queue.ts";
+import {
+  backlogOnOneServer,
+  concurrentAdds,
+  delayedJobs,
+  failovers,
+  type Round,
+} from "./jobs/build_loads.ts";
 import { singleJobs } from "./jobs/everyday.ts";
 import { pythonAdds, pythonWorker, shortCommands } from "./jobs/script_loads.ts";
 import { bulkMessages, httpAdds, sqsMessages, steadyJobs } from "./jobs/server_loads.ts";
@@ -92,27 +105,21 @@ const LOADS: Record<string, Load> = {
   steps: {
     rows: ["steps a second"],
     async start(harness, library) {
-      const { run } = await trilogSteps(harness, STEPS_MS, library, openQueueWithSteps);
-      return async () => [await run(CONCURRENCY)];
-    },
-  },
-  "workflow-steps": {
-    rows: ["steps of a workflow a second"],
-    async start(harness, library) {
-      const { run } = await trilogSteps(harness, STEPS_MS, library, openWorkflow);
+      const { run } = await trilogSteps(harness, STEPS_MS, library, openWithoutHistory);
       return async () => [await run(CONCURRENCY)];
     },
   },
   children: {
     rows: ["ms for a parent with 1,000 children"],
     async start(harness, library) {
-      const { run } = await trilogChildren(harness, library, openQueueWithSteps);
+      const { run } = await trilogChildren(harness, library, openWithoutHistory);
       return async () => [await run(CONCURRENCY)];
     },
   },
   ids: addsOn(3, "three servers"),
   "ids-one-server": addsOn(1, "one server"),
-  "workflow-ids": addsOn(3, "a workflow", openWorkflow),
+  backlog: backlogOf("one server, a queue with its defaults", openDefaultWorkflow),
+  "lean-backlog": backlogOf("one server, without a history or results", openLeanQueue),
   http: {
     rows: ["HTTP adds a second", "us of the servers' CPU time for each"],
     start: (harness, library) => httpAdds(harness, library, scaled(3_000)),
@@ -186,10 +193,18 @@ const LOADS: Record<string, Load> = {
   },
 };
 
-function addsOn(size: 1 | 3, title: string, open?: OpenQueue): Load {
+function backlogOf(title: string, open: OpenQueue): Load {
+  return {
+    rows: [`${title}: jobs of a backlog a second`],
+    warmUps: 2,
+    start: (harness, library) => backlogOnOneServer(harness, library, JOBS, open),
+  };
+}
+
+function addsOn(size: 1 | 3, title: string): Load {
   return {
     rows: [`${title}: adds a second`, "with ids", "with ids, divided by the rate without"],
-    start: (harness, library) => concurrentAdds(harness, library, size, ADDS, open),
+    start: (harness, library) => concurrentAdds(harness, library, size, ADDS),
   };
 }
 

@@ -63,9 +63,7 @@ async function awaitEntries(client: Client, queue: TextQueue): Promise<void> {
 }
 
 function trilogSubject(client: Client, pids: readonly number[], hasHistory: boolean): Subject {
-  const queue = hasHistory
-    ? client.queue<string, string>("kept", { history: true })
-    : client.queue<string, string>("plain");
+  const queue = client.queue<string, string>(hasHistory ? "kept" : "lean", { history: hasHistory });
   return {
     title: hasHistory ? "with a history" : "without a history",
     jobs: JOBS.trilog,

@@ -34,7 +34,7 @@ export interface JobQueue {
     count: number,
   ): Promise<{ readonly acknowledged: number[]; readonly committed?: number[] }>;
   /** Like `measureLatency`, with a workflow instead of a topic and its work group. */
-  measureWorkflowLatency?(count: number, earlyDelivery: boolean): Promise<number[]>;
+  measureWorkflowLatency?(count: number): Promise<number[]>;
   /** Has the workers receive each job, reject every hundredth with an error, and delay the rest. */
   failJobs?(count: number): Promise<unknown>;
   /**
@@ -108,7 +108,7 @@ export async function trilogJobs(harness: Harness, library = Client): Promise<Jo
       return await processAll(queue, count);
     },
     measureLatency: (count) => measureLatency(client, count),
-    measureWorkflowLatency: (count, isEarly) => measureWorkflowLatency(client, count, isEarly),
+    measureWorkflowLatency: (count) => measureWorkflowLatency(client, count),
     failJobs: (count) => failJobs(client, count),
     listFailedJobs: (count) => listFailedJobs(client, count),
     async scatter(count) {
@@ -257,11 +257,8 @@ async function measureLatency(client: Client, count: number) {
   return { acknowledged, committed };
 }
 
-/** The plain queue has early delivery, which has no effect in a workflow. */
-async function measureWorkflowLatency(client: Client, count: number, isPlain: boolean) {
-  const openWorkflowWithDefaults = () => client.workflow<string>("single", { version: 1 });
-  const early = { earlyDelivery: true };
-  const queue = isPlain ? client.queue<string>("early", early) : openWorkflowWithDefaults();
+async function measureWorkflowLatency(client: Client, count: number) {
+  const queue = client.workflow<string>("single", { version: 1 });
   const [sentMs, waitsMs]: number[][] = [[], []];
   const handler = ({ data }: { data: string }) => void waitsMs.push(nowMs() - sentMs[Number(data)]);
   const options = { concurrency: PREFETCH, prefetch: PREFETCH };

@@ -77,7 +77,7 @@ async function measureThroughput(queues: KeyedQueues): Promise<Row[]> {
     (backlog) => queues.run(backlog),
   );
   return [
-    [`${formatInteger(JOBS)} jobs in a plain queue`, describe(plain), ""],
+    [`${formatInteger(JOBS)} jobs in a queue without limits for keys`, describe(plain), ""],
     ...fair.map((costs, at): Row => {
       const ratio = medianOf(costs, "perSecond") / medianOf(plain, "perSecond");
       return [
@@ -136,7 +136,7 @@ async function compareWithEarlier(queues: KeyedQueues, folder: string): Promise<
       (subject) => subject.run(PLAIN),
     );
     const ratio = medianOf(now, "perSecond") / medianOf(before, "perSecond");
-    await report(null, ["a plain queue", "figure", "target"], [
+    await report(null, ["a queue without limits for keys", "figure", "target"], [
       ["the earlier build", describe(before), ""],
       [CONTROL, describe(again), ""],
       [

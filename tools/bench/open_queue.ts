@@ -1,22 +1,16 @@
-/** This module has the forms in which a benchmark opens a queue whose jobs have steps. */
+/** A benchmark opens its queues in forms that the library of the previous release accepts too. */
 
 import type { Client, Queue } from "../../lib/client/mod.ts";
 
 export type OpenQueue = <Input, Result>(client: Client, name: string) => Queue<Input, Result>;
 
-/**
- * Each release gets the newest form that it has: a workflow with a version, one without, or a queue with
- * steps. None has a history, so that they compare.
- */
-export const openWorkflow: OpenQueue = (client, name) => {
-  if (client.workflow === undefined) return client.queue(name, { steps: true });
-  const hasVersions = "versions" in client.jobs(name);
-  return client.workflow(name, { history: false, ...hasVersions && { version: 1 } });
-};
-
-/** This is the form that the production page sets up, which has a history. */
+/** This is `client.queue(name)`, for which 0.10.0 needs the other name and a version. */
 export const openDefaultWorkflow: OpenQueue = (client, name) =>
   client.workflow(name, { version: 1 });
 
-/** Every release with steps has this form. */
-export const openQueueWithSteps: OpenQueue = (client, name) => client.queue(name, { steps: true });
+export const openWithoutHistory: OpenQueue = (client, name) =>
+  client.workflow(name, { version: 1, history: false });
+
+/** This queue stores as little as possible. In 0.10.0, it has no steps either. */
+export const openLeanQueue: OpenQueue = (client, name) =>
+  client.queue(name, { history: false, keepResultsMs: 0 });

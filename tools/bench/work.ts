@@ -57,7 +57,6 @@ const SCATTERED_JOBS = Number(flags.scattered ?? WAITING_JOBS);
  */
 const SETTLE_MS = scaled(20_000);
 
-const EARLY_TITLE = "trilog, a plain queue with early delivery";
 const TITLES = {
   perSecond: "jobs finished per second",
   groupPerSecond: "the same with `client.work`",
@@ -145,7 +144,7 @@ async function measureSpeed(subjects: readonly Subject[]): Promise<void> {
     const perSecond = kind === "peer"
       ? groupPerSecond
       : count / await queue.finishWithResults!(count) * 1_000;
-    const waitMs = await queue.measureWorkflowLatency?.(SINGLE_JOBS, false) ?? latency.acknowledged;
+    const waitMs = await queue.measureWorkflowLatency?.(SINGLE_JOBS) ?? latency.acknowledged;
     subject.idleSinceMs = nowMs();
     logProgress(subject, `${formatInteger(perSecond)} jobs/s, ${spread(waitMs, 0.99)} ms`);
     return { perSecond, groupPerSecond, waitMs, ...latency };
@@ -318,29 +317,24 @@ function compareResults(systems: Systems): Promise<void> {
 /** Measures the time until a worker has a single job, as the median of each round's median. */
 async function compareSingleJobs(systems: Systems): Promise<void> {
   await withSubjects(systems, async (subjects) => {
-    const variants = subjects.flatMap((subject): (Subject & { isEarly: boolean })[] =>
-      subject.kind === "trilog"
-        ? [{ ...subject, isEarly: false }, { ...subject, title: EARLY_TITLE, isEarly: true }]
-        : [{ ...subject, isEarly: false }]
-    );
-    const measure = async (variant: typeof variants[number]) => {
-      const { queue, isEarly } = variant;
-      const waitsMs = await queue.measureWorkflowLatency?.(SINGLE_JOBS, isEarly) ??
+    const measure = async (subject: Subject) => {
+      const { queue } = subject;
+      const waitsMs = await queue.measureWorkflowLatency?.(SINGLE_JOBS) ??
         (await queue.measureLatency(SINGLE_JOBS)).acknowledged;
-      logProgress(variant, `${spread(waitsMs, 0.99)} ms`);
+      logProgress(subject, `${spread(waitsMs, 0.99)} ms`);
       return median(waitsMs);
     };
     // V8 compiles the paths of single jobs during an unmeasured round.
-    for (const variant of variants) await measure(variant);
-    const rounds = await measureInterleaved(ROUNDS, variants, measure);
+    for (const subject of subjects) await measure(subject);
+    const rounds = await measureInterleaved(ROUNDS, subjects, measure);
     const rowOf = (at: number) => [
-      variants[at].title,
+      subjects[at].title,
       median(rounds[at]).toFixed(2),
       [Math.min(...rounds[at]), Math.max(...rounds[at])].map((ms) => ms.toFixed(2)).join(" to "),
       at === 0 ? "1.00" : ratioWithSpread(rounds[0], rounds[at]),
     ];
-    const earlier = variants.findIndex(({ kind }) => kind === "earlier");
-    const rows = variants.flatMap((_, at) => at === earlier ? [] : [rowOf(at)]);
+    const earlier = subjects.findIndex(({ kind }) => kind === "earlier");
+    const rows = subjects.flatMap((_, at) => at === earlier ? [] : [rowOf(at)]);
     const titles = ["", "ms until a worker has one job", "fastest and slowest round", "ratio"];
     await report(markOf("one job", subjects.some(({ kind }) => kind === "peer")), titles, rows);
     if (earlier === -1) return;

@@ -234,7 +234,7 @@ export const BENCHMARKS: Scripts = {
     script: "tools/bench/workflows/run.ts",
     needsBinary: true,
     description:
-      "judge what a workflow costs beside a plain queue, BullMQ and the build in FOLDER " +
+      "judge what a workflow costs beside a queue without a history, BullMQ and the build in FOLDER " +
       "(--rounds N --seconds N); needs root, and writes a table of tools/bench/README.md",
   },
   "clients": {

@@ -8,7 +8,7 @@ import { type Harness, nowMs, sleep } from "../../harness/harness.ts";
 import { Servers } from "../../harness/servers.ts";
 import { median, quantileOf } from "../figures.ts";
 import { PAYLOAD, startServers } from "../job_queues.ts";
-import type { OpenQueue } from "../open_queue.ts";
+import { openDefaultWorkflow, type OpenQueue } from "../open_queue.ts";
 
 /** Runs one round, and returns a figure for each row. */
 export type Round = () => Promise<readonly number[]>;
@@ -30,11 +30,36 @@ async function startOneServer(harness: Harness, library: typeof Client) {
 
 export async function startWithQueue(harness: Harness, library: typeof Client) {
   const started = await startServers(harness, library);
-  const queue = started.client.queue<number, number>(QUEUE_NAME);
+  const queue = openDefaultWorkflow<number, number>(started.client, QUEUE_NAME);
   await queue.counts();
   await started.servers.waitForSize(3, 3);
   await started.servers.cluster.leadersSettled();
   return { ...started, queue };
+}
+
+/** The figure is the rate from the start of the workers until all outcomes are stored. */
+export async function backlogOnOneServer(
+  harness: Harness,
+  library: typeof Client,
+  count: number,
+  open: OpenQueue,
+): Promise<Round> {
+  const { client } = await startOneServer(harness, library);
+  const queue = open<string, string>(client, QUEUE_NAME);
+  return async () => {
+    await queue.addMany(Array.from({ length: count }, () => ({ data: PAYLOAD })));
+    const finished = Promise.withResolvers<void>();
+    let left = count;
+    const handler = ({ data }: { data: string }) => {
+      if ((left -= 1) === 0) finished.resolve();
+      return data;
+    };
+    const startMs = nowMs();
+    const workers = Array.from({ length: 10 }, () => queue.process(handler, { concurrency: 100 }));
+    await finished.promise;
+    await Promise.all(workers.map((worker) => worker.stop()));
+    return [count / (nowMs() - startMs) * 1_000];
+  };
 }
 
 /** The figures are the rates of concurrent adds without and with ids, and their ratio. */
@@ -43,13 +68,12 @@ export async function concurrentAdds(
   library: typeof Client,
   size: 1 | 3,
   count: number,
-  open: OpenQueue = (client, name) => client.queue(name),
 ): Promise<Round> {
   const { client, servers } = await (size === 1 ? startOneServer : startServers)(harness, library);
   let [ids, lastName] = [0, ""];
   return async () => {
     const name = `adds-${Math.floor(ids / IDS_PER_QUEUE)}`;
-    const queue = open(client, name);
+    const queue = openDefaultWorkflow(client, name);
     await queue.add(PAYLOAD);
     if (name !== lastName) {
       await servers.waitForSize(size, size);

@@ -88,7 +88,7 @@ function idle(queues: number, durationMs: number): Load {
   };
 }
 
-/** The figures are those of sequential calls to a plain queue, and then those of 200 jobs a second. */
+/** The figures are those of sequential calls to a queue without a history, and then those of 200 jobs a second. */
 export async function singleJobs(
   harness: Harness,
   build: Build,

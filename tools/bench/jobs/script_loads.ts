@@ -6,7 +6,7 @@ import { pythonWithTools } from "../../harness/python_tools.ts";
 import { freeAddress, type Harness, nowMs } from "../../harness/harness.ts";
 import { outputOf } from "../../harness/programs.ts";
 import type { Build } from "../checkouts.ts";
-import { PLAIN_QUEUE, sequentialAdds } from "../python/adds.ts";
+import { NO_HISTORY, sequentialAdds } from "../python/adds.ts";
 import { workerRound } from "../python/celery.ts";
 import type { Round } from "./build_loads.ts";
 
@@ -61,12 +61,12 @@ export async function pythonAdds(harness: Harness, build: Build, count: number):
   const source = `PYTHONPATH=${join(build.folder, "python", "src")}`;
   const withTls = [
     source,
-    PLAIN_QUEUE,
+    NO_HISTORY,
     `TRILOG_BOOTSTRAP=${secure}`,
     `TRILOG_TLS_CA=${ca}`,
     python,
   ];
-  const withoutTls = [source, PLAIN_QUEUE, `TRILOG_BOOTSTRAP=${plain}`, python];
+  const withoutTls = [source, NO_HISTORY, `TRILOG_BOOTSTRAP=${plain}`, python];
   const rounds = [
     sequentialAdds(harness, withoutTls, "blocking", count),
     sequentialAdds(harness, withTls, "blocking", count),
@@ -80,6 +80,6 @@ export async function pythonAdds(harness: Harness, build: Build, count: number):
 }
 
 export async function pythonWorker(harness: Harness, build: Build, jobs: number): Promise<Round> {
-  const round = await workerRound(harness, jobs, join(build.folder, "python"), PLAIN_QUEUE);
+  const round = await workerRound(harness, jobs, join(build.folder, "python"), NO_HISTORY);
   return async () => [await round()];
 }

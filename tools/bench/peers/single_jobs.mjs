@@ -19,8 +19,9 @@ async function trilog() {
   const { Client } = await import(library);
   const client = await Client.connect({ bootstrap: [`127.0.0.1:${port}`] });
   const queues = {};
-  const isPlain = form === "plain";
-  const open = (name) => isPlain ? client.queue(name) : client.workflow(name, { version: 1 });
+  const omitsHistory = form === "plain";
+  const open = (name) =>
+    omitsHistory ? client.queue(name, { history: false }) : client.workflow(name, { version: 1 });
   const queue = (name) => queues[name] ??= open(name);
   return {
     add: (name, data) => queue(name).add(data),

@@ -12,13 +12,14 @@ const POLL_SECONDS = 20;
 // Unlike `import`, `require` searches NODE_PATH.
 const require = createRequire(import.meta.url);
 
-/** Connects to trilog, and returns a function that opens a workflow or a plain queue by its name. */
+/** Connects to trilog, and returns a function that opens a queue by its name. */
 export async function connectToTrilog(target) {
-  const { library, addresses, tlsCa, token, user, password, isPlain } = target;
+  const { library, addresses, tlsCa, token, user, password, omitsHistory } = target;
   const { Client } = await import(library);
   const login = token === undefined ? { user, password } : { token };
   const client = await Client.connect({ bootstrap: addresses, tlsCa, ...login });
-  return (name) => isPlain ? client.queue(name) : client.workflow(name, { version: 1 });
+  return (name) =>
+    omitsHistory ? client.queue(name, { history: false }) : client.workflow(name, { version: 1 });
 }
 
 export function redisConnection({ addresses, tlsCa, user, password }) {

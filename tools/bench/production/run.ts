@@ -6,7 +6,7 @@
  * tables of the default loads into the manual, whatever their seconds, if the builds and both other
  * systems have started at least twice, with a warm-up of at least 3,000 jobs.
  *
- *     --only PART,...    any of builds, plain (this build with plain queues), rack (the builds with
+ *     --only PART,...    any of builds, plain (this build with queues without a history), rack (the builds with
  *                        a leading rack), bullmq, rabbitmq and one-server (default: all)
  *     --loads LOAD,...   each is JOBS_A_SECOND@ROUND_TRIP_MS:SECONDS, such as 10@80:5, or has a
  *                        number of callers (default 50@2:12,24callers@2:4)

@@ -24,8 +24,8 @@ export interface Target {
   readonly library?: string;
   /** The client token of trilog. Without one, the application logs in as a user. */
   readonly token?: string;
-  /** Whether trilog's application uses plain queues instead of workflows. */
-  readonly isPlain?: boolean;
+  /** Whether trilog's application uses queues without a history. */
+  readonly omitsHistory?: boolean;
 }
 
 export interface RunningSystem {

@@ -17,7 +17,7 @@ export async function findSystems(
     const add = (setup: Setup) =>
       systems.push(trilog(build, libraries[at], { countsAllocations: true, ...setup }));
     if (parts.includes("builds")) add({});
-    if (parts.includes("plain") && at === 0) add({ isPlain: true });
+    if (parts.includes("plain") && at === 0) add({ omitsHistory: true });
     const hasControl = build.title === CONTROL && parts.includes("builds");
     if (!parts.includes("rack") || hasControl) continue;
     if (await offersLeadingRack(build)) add({ hasLeadingRack: true });

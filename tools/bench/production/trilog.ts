@@ -25,8 +25,8 @@ export function tlsFlags(secrets: Secrets, host: string): string[] {
 export interface Setup {
   /** Whether the application's site leads. */
   readonly hasLeadingRack?: boolean;
-  /** Whether the application uses plain queues instead of workflows. */
-  readonly isPlain?: boolean;
+  /** Whether the application uses queues without a history. */
+  readonly omitsHistory?: boolean;
   /** Whether there is only one server, which is beside the application. */
   readonly isAlone?: boolean;
   /** Whether the application presents the client token instead of logging in as a user. */
@@ -35,13 +35,14 @@ export interface Setup {
 }
 
 export function trilog({ title, program }: Build, library: string, setup: Setup): System {
-  const { hasLeadingRack, isPlain = false, isAlone, usesToken, countsAllocations } = setup;
+  const { hasLeadingRack, omitsHistory = false, isAlone, usesToken, countsAllocations } = setup;
   // Only this form starts an ordinary deno, which is known to read the variables of the count.
   const isCounted = countsAllocations && isSelfExtracting(program);
   const places = isAlone ? [0] : SITES;
   const addresses = places.map(addressOf);
   return {
-    title: (hasLeadingRack ? withRack(title) : title) + (isPlain ? ", plain queues" : ""),
+    title: (hasLeadingRack ? withRack(title) : title) +
+      (omitsHistory ? ", queues without a history" : ""),
     async start(harness, sites, secrets) {
       const token = ["--token-file", secrets.tokenFile];
       const servers = places.map((site) =>
@@ -73,7 +74,7 @@ export function trilog({ title, program }: Build, library: string, setup: Setup)
       }
       return {
         pids: servers.map(({ pid }) => pid),
-        target: { kind: "trilog", addresses, library, isPlain, ...login },
+        target: { kind: "trilog", addresses, library, omitsHistory, ...login },
         async settle() {
           await untilRedundant();
           if (!hasLeadingRack) return;

@@ -1,7 +1,7 @@
 """Adds jobs one after another: `adds.py blocking|asyncio|celery COUNT`.
 
 Each line of input starts a round, which prints the adds a second and the microseconds of this
-process's CPU time for each. trilog has a workflow, unless the variable PLAIN_QUEUE is set.
+process's CPU time for each. trilog has a workflow, unless the variable NO_HISTORY is set.
 """
 
 import asyncio
@@ -26,8 +26,10 @@ else:
     import trilog
 
     client = (trilog.AsyncClient if KIND == "asyncio" else trilog.Client)()
-    is_plain = "PLAIN_QUEUE" in os.environ
-    add = (client.queue("adds") if is_plain else client.workflow("adds", version=1)).add
+    omits_history = "NO_HISTORY" in os.environ
+    add = (
+        client.queue("adds", history=False) if omits_history else client.workflow("adds", version=1)
+    ).add
 
 
 async def main() -> None:

@@ -6,8 +6,8 @@ import type { Round } from "../jobs/build_loads.ts";
 
 const TIMEOUT_MS = 300_000;
 
-/** This variable makes adds.py and jobs.py use a plain queue, which every release has. */
-export const PLAIN_QUEUE = "PLAIN_QUEUE=1";
+/** This variable makes adds.py and jobs.py use a queue without a history. */
+export const NO_HISTORY = "NO_HISTORY=1";
 
 export type Adder = "blocking" | "asyncio" | "celery";
 

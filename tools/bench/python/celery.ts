@@ -9,7 +9,7 @@ import { eventually, freePort, type Harness } from "../../harness/harness.ts";
 import { findProgram, outputOf } from "../../harness/programs.ts";
 import { formatInteger, measureInterleaved, median, report } from "../figures.ts";
 import { versionOf, waitForPorts } from "../peers/peer.ts";
-import { PLAIN_QUEUE, sequentialAdds } from "./adds.ts";
+import { NO_HISTORY, sequentialAdds } from "./adds.ts";
 
 const CELERY_VERSION = "5.7.0";
 const ADDS = { count: 200, warmUps: 4, rounds: 5 };
@@ -117,7 +117,12 @@ export async function compareWithCelery(
   const subjects = {
     // A prefetched job counts as finished too early, so these rounds must dwarf the prefetch.
     "trilog, with results": await workerRound(harness, 20 * celeryJobs),
-    "trilog, a plain queue": await workerRound(harness, 20 * celeryJobs, PACKAGE, PLAIN_QUEUE),
+    "trilog, a queue without a history": await workerRound(
+      harness,
+      20 * celeryJobs,
+      PACKAGE,
+      NO_HISTORY,
+    ),
     "Celery, prefork pool, with results": celeryRound("prefork"),
     "Celery, solo pool, with results": celeryRound("solo"),
     "Celery, solo pool, without results": celeryRound("solo", "NO_RESULTS=1"),

@@ -1,7 +1,7 @@
 """The trivial job of `deno task bench python`, for trilog and for Celery.
 
 As a script, it adds as many jobs as the variable COUNT says. A worker prints the jobs per second
-between its first and its last job. trilog runs a workflow, unless the variable PLAIN_QUEUE is
+between its first and its last job. trilog runs a workflow, unless the variable NO_HISTORY is
 set.
 """
 
@@ -39,8 +39,10 @@ else:
     import trilog
 
     client = trilog.Client()
-    is_plain = "PLAIN_QUEUE" in os.environ
-    queue = client.queue("echo") if is_plain else client.workflow("echo", version=1)
+    omits_history = "NO_HISTORY" in os.environ
+    queue = (
+        client.queue("echo", history=False) if omits_history else client.workflow("echo", version=1)
+    )
     queue.handler(lambda job: echo(job.data))
     if __name__ == "__main__":
         queue.add_many([PAYLOAD] * COUNT)

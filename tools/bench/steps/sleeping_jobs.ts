@@ -9,7 +9,7 @@ import type { Queue } from "../../../lib/client/mod.ts";
 import { eventually, type Harness, nowMs, sleep } from "../../harness/harness.ts";
 import { formatInteger } from "../figures.ts";
 import { memoryMiB, percentOfCore } from "../processor_time.ts";
-import { openQueueWithSteps } from "../open_queue.ts";
+import { openWithoutHistory } from "../open_queue.ts";
 import { startWithQueues, STEP_VALUE } from "./trilog_loads.ts";
 
 const NAME = "sleepers";
@@ -30,11 +30,11 @@ export async function measureSleepingJobs(
   scale: number,
   failovers: number,
 ): Promise<string[][]> {
-  const cluster = await startWithQueues(harness, [NAME], openQueueWithSteps);
+  const cluster = await startWithQueues(harness, [NAME], openWithoutHistory);
   cluster.servers.cluster.bootstrap = cluster.bootstrap;
   const { client, pids } = cluster;
   const count = Math.ceil(SLEEPING_JOBS * scale);
-  const queue: Sleepers = client.queue(NAME, { steps: true });
+  const queue: Sleepers = openWithoutHistory(client, NAME);
   const worker = queue.process(async (job) => {
     const value = await job.step("work", () => STEP_VALUE);
     if (job.data) await job.sleep("rest", DAY_MS);

@@ -1,6 +1,6 @@
 /**
  * This benchmark (`deno task bench workflows [FOLDER]`) compares a workflow that has its default
- * settings with a plain queue, with BullMQ, with the compiled checkout in FOLDER, and with a control.
+ * settings with a queue without a history, with BullMQ, with the compiled checkout in FOLDER, and with a control.
  * tools/bench/README.md describes the method. It needs Linux, root, a C compiler, Node.js, redis-server, and
  * bullmq and ioredis in NODE_PATH. It writes its table into the manual if no part or system is missing,
  * nothing is scaled, and there are at least two rounds of five seconds.
@@ -93,7 +93,7 @@ await withHarness(async (harness) => {
     const setup: Setup = { isAlone, usesToken: true };
     const subjects: [Role, System | null][] = [
       ["current", trilog(current, library, setup)],
-      ["plain", isAlone ? trilog(current, library, { ...setup, isPlain: true }) : null],
+      ["plain", isAlone ? trilog(current, library, { ...setup, omitsHistory: true }) : null],
       ["bullmq", bullmq(isAlone ? 0 : 1)],
       ["earlier", earlier && trilog(earlier, earlierLibrary!, setup)],
       ["control", trilog(current, library, setup)],

@@ -16,7 +16,7 @@ export type FigureName =
 /** The figures of one subject, each with a value for each round. */
 export type Rounds = Partial<Record<FigureName, number[]>>;
 
-/** `current`, `control` and `earlier` run workflows, and `plain` is this build with plain queues. */
+/** `current`, `control` and `earlier` run workflows, and `plain` is this build with queues without a history. */
 export type Role = "current" | "control" | "earlier" | "plain" | "bullmq";
 
 interface Row {
@@ -92,7 +92,7 @@ export function tableOf(
   earlier: string,
 ): [string[], string[][]] {
   const names: Partial<Record<Role, string>> = {
-    plain: "a plain queue",
+    plain: "a queue without a history",
     bullmq: "BullMQ",
     earlier,
   };
