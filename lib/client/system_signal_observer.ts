@@ -8,19 +8,29 @@ import { hasOtherListener, OBSERVER, SIGNALS } from "./system_signals.ts";
 
 type Signal = typeof SIGNALS[number];
 
-const notes = new Set<() => void>();
-const observer = Object.assign(() => notes.forEach((note) => note()), { [OBSERVER]: true });
+interface Watcher {
+  isSignalled: boolean;
+}
 
-/** Calls `note` at SIGINT and SIGTERM if the application handles them, until the returned function is called. */
-export function observeSignals(note: () => void): () => void {
+/** The references are weak, so that a worker that is abandoned without a stop can be collected. */
+const watchers = new Set<WeakRef<Watcher>>();
+const observer = Object.assign(() => {
+  for (const watcher of watchers.values().map((one) => one.deref())) {
+    if (watcher !== undefined) watcher.isSignalled = true;
+  }
+}, { [OBSERVER]: true });
+
+/** Marks a watcher at SIGINT and SIGTERM if the application handles them, until the returned function is called. */
+export function observeSignals(watcher: Watcher): () => void {
+  const reference = new WeakRef(watcher);
   const change = (method: "on" | "off") => {
     for (const event of ["newListener", "removeListener"]) process[method](event, onListenerChange);
     withdrawObserver();
     addObserver();
   };
-  if (notes.add(note).size === 1) change("on");
+  if (watchers.add(reference).size === 1) change("on");
   return () => {
-    if (notes.delete(note) && notes.size === 0) change("off");
+    if (watchers.delete(reference) && watchers.size === 0) change("off");
   };
 }
 
@@ -53,5 +63,5 @@ function isObserved(signal: Signal): boolean {
 }
 
 function needsObserver(signal: Signal): boolean {
-  return notes.size > 0 && hasOtherListener(signal);
+  return watchers.size > 0 && hasOtherListener(signal);
 }
