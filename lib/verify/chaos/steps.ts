@@ -164,7 +164,12 @@ class StepsClients {
     const client = this.servers.newClient();
     this.workerClients.add(client);
     const queues = queuesOf(client);
-    const options = { concurrency: CONCURRENCY, prefetch: CONCURRENCY, onError: () => {} };
+    const options = {
+      concurrency: CONCURRENCY,
+      prefetch: CONCURRENCY,
+      stopOnSignal: false,
+      onError() {},
+    };
     const workers = [
       queues.orders.process((job) => this.handlers.runOrder(job, queues), options),
       queues.parts.process((job) => this.handlers.runPart(job), options),

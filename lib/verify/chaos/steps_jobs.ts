@@ -19,13 +19,7 @@ export const APPROVAL = "approval";
 export const PART_ENDINGS = ["done", "done", "done", "dead", "cancelled"] as const;
 
 /** The retries are never used up, so a job dies only if its input says so. */
-const SETTINGS = {
-  steps: true,
-  retries: 100,
-  backoffMs: 20,
-  longestBackoffMs: 200,
-  leaseMs: 2_000,
-};
+const SETTINGS = { retries: 100, backoffMs: 20, longestBackoffMs: 200, leaseMs: 2_000 };
 const FAILURE_PROBABILITY = 0.1;
 const MAX_STEP_MS = 30;
 const SLEEP_MS = 100;

@@ -81,7 +81,7 @@ export class TimedClients {
         await this.pause();
         this.announce(`return ${data}`);
         return data;
-      }, { concurrency: 2, onError() {} });
+      }, { concurrency: 2, stopOnSignal: false, onError() {} });
     void this.watch(worker.finished);
     this.closers.push(() => worker.stop({ graceMs: 0 }));
     return (number, meter) => {

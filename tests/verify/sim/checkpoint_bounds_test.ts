@@ -15,7 +15,7 @@ const ROUND_MS = 250;
 
 async function runLoad({ client, cluster }: World): Promise<void> {
   const { random } = cluster;
-  const queue = client.workflow("q", {
+  const queue = client.queue("q", {
     version: 1,
     ...random.pick([{}, { history: null, keepResultsMs: 1_000 }]),
   });

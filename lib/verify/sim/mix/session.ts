@@ -62,6 +62,8 @@ export class HttpFailure extends TrilogError {
 
 export class Session extends ClientProcess {
   readonly user: string;
+  /** The lines that its client library has printed. */
+  readonly warnings: readonly string[];
   private readonly running = new Set<Call>();
   private readonly sentRequestIds = new Set<string>();
   /** The difference from this machine's clock to the time in the last `request_expired`. */
@@ -73,9 +75,14 @@ export class Session extends ClientProcess {
     random: Prng,
     readonly login: Login,
   ) {
-    const warn = (line: string) => context.deployment.scheduler.addTraceLine(`log ${name} ${line}`);
+    const warnings: string[] = [];
+    const warn = (line: string) => {
+      warnings.push(line);
+      context.deployment.scheduler.addTraceLine(`log ${name} ${line}`);
+    };
     super(context.deployment, name, random, { ...login, warn });
     this.user = login.user ?? "";
+    this.warnings = warnings;
   }
 
   /** The login for a `RemoteCluster`, which speaks Kafka's protocol. */

@@ -35,7 +35,7 @@ Deno.test("every mark is reached by exactly one branch", () => {
 Deno.test("servers obey lowered limits, also after a restart, and mark the branches", async () => {
   const limits = { jobIds: 2, stepsPerJob: 1, listedJobs: 1 };
   const world = await World.start(1, { managers: 1, brokers: 1, segmentBytes: 1_024, limits });
-  const queue = world.client.queue("a", { steps: true });
+  const queue = world.client.queue("a");
   const jobs = await world.settle(Promise.all(["x", "y"].map((id) => queue.add(id, { id }))));
   world.cluster.deployment.crash(world.cluster.deployment.brokers[0], "kill", 10);
   await assertRejects(() => world.settle(queue.add("z", { id: "z" })), Error, "2 job ids");

@@ -8,7 +8,6 @@ import { simulate } from "../../../../lib/verify/sim/simulate.ts";
 const SITUATIONS = [
   "restarts",
   "rollbacks",
-  "adopted_versions",
   "raised_versions",
   "consumed_signals",
   "repeated_signals",

@@ -10,6 +10,7 @@ import type { ChangedJob, GroupView, JobView } from "./group_view.ts";
 
 /** A due time may be rounded up by about this much. */
 const ROUNDING_MS = 130;
+const ENDING_KINDS = ["cancel", "finish", "complete_late", "lose", "pass", "expire"];
 
 /** A job that was admitted under the current setting. */
 interface Member {
@@ -142,7 +143,7 @@ export class Bursts {
 /** The state machine skips the supersession of a job that the same entry has ended. */
 function isEndedOtherwise({ name }: JobView, { changes }: DebouncedRound): boolean {
   return changes.some(({ job, change: { kind } }) =>
-    job.name === name && ["cancel", "finish", "lose", "pass", "expire"].includes(kind)
+    job.name === name && ENDING_KINDS.includes(kind)
   );
 }
 

@@ -9,6 +9,7 @@ import { restoredTopicsMethod } from "../../../../protocol/mod.ts";
 import type { ExcuseName } from "../excuses.ts";
 import { hits, type Loss } from "../history.ts";
 import { Session } from "../session.ts";
+import { QUIET } from "../workloads/workers.ts";
 import type { MixWorld } from "../world.ts";
 import { REQUEST_TIMEOUT_MS } from "./commands.ts";
 
@@ -52,7 +53,7 @@ export class Shop {
 
   /** Starts a worker, which must never end by itself. */
   work(): void {
-    const worker = this.queue().process(({ data }) => void this.ran.add(data), { onError() {} });
+    const worker = this.queue().process(({ data }) => void this.ran.add(data), QUIET);
     worker.finished.catch((thrown) =>
       this.require(false, "A worker continues with the restored cluster", () => String(thrown))
     );

@@ -15,7 +15,7 @@ import type { Session } from "../session.ts";
 import { actionsOf, type RunningWorkload, type Workload } from "../workload.ts";
 import type { MixWorld } from "../world.ts";
 import { machineOf } from "./steps/backlog.ts";
-import { startWorker } from "./workers.ts";
+import { QUIET, startWorker } from "./workers.ts";
 
 const QUEUE = "contracts";
 const ZONES = ["a", "b", "c"];
@@ -112,12 +112,12 @@ class Growth implements RunningWorkload {
       this.storedSteps += 1;
       if (job.data > 0) await job.waitFor("signature");
       this.finishedJobs += 1;
-    }, { onError() {} });
+    }, QUIET);
   }
 }
 
 function queueOf({ client }: Session) {
-  const options = { steps: true, retries: 1_000, longestBackoffMs: 1_000, leaseMs: 4_000 };
+  const options = { retries: 1_000, longestBackoffMs: 1_000, leaseMs: 4_000 };
   return client.queue<number>(QUEUE, options);
 }
 

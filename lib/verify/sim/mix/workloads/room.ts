@@ -54,7 +54,7 @@ class Room implements RunningWorkload {
     await createTopic(world, { name: topic, partitions });
     // The first group creates the coordinator partitions, which would later take the room that is left.
     const { operator } = world;
-    await operator.retried(() => operator.client.jobs(topic).configure({ topics: [topic] }));
+    await operator.retried(() => operator.client.jobs("first").configure({ topics: [topic] }));
     for (let at = 0; at < messages; at += 1) await this.send(at % partitions, messageBytes);
   }
 

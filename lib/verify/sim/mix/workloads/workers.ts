@@ -8,6 +8,9 @@ import type { MixWorld } from "../world.ts";
 
 const RESTART_MS = 1_000;
 
+/** A simulated worker must neither print its failures nor listen for the real process's signals. */
+export const QUIET = { stopOnSignal: false, onError() {} };
+
 type Launch = (session: Session, crash: () => void) => Stoppable & { finished: Promise<unknown> };
 
 export function startWorker(world: MixWorld, name: string, user: string, start: Launch): Program {

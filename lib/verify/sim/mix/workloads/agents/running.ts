@@ -14,7 +14,7 @@ import type { Session } from "../../session.ts";
 import type { RunningWorkload } from "../../workload.ts";
 import type { MixWorld } from "../../world.ts";
 import { backlogOf, machineOf } from "../steps/backlog.ts";
-import { startWorker } from "../workers.ts";
+import { QUIET, startWorker } from "../workers.ts";
 import { RELEASE, runAgent, type State } from "./handler.ts";
 import { type Agent, AgentLedger, type AgentPlan, AGENTS, type Settings } from "./ledger.ts";
 import { unrestOf } from "./rest.ts";
@@ -51,7 +51,7 @@ export class RunningAgents implements RunningWorkload {
   async setUp(): Promise<void> {
     watchHolds(this.world);
     await this.open();
-    const options = { concurrency: 4, stopOnSignal: false, onError() {} };
+    const options = { concurrency: 4, ...QUIET };
     for (let number = 1; number <= WORKERS; number += 1) {
       const launch = (session: Session) =>
         this.queueOf(session).process((job) => runAgent(this.ledger, job, session), options);
@@ -190,12 +190,11 @@ export class RunningAgents implements RunningWorkload {
   /** Declares the workflow afresh, because a loss may have undone its settings. */
   private async open(): Promise<void> {
     const { operator } = this.world;
-    const settings = { ...OPTIONS, steps: true, workflow: true };
-    await operator.retried(() => this.queueOf(operator).configure(settings), ["no_such_topic"]);
+    await operator.retried(() => this.queueOf(operator).configure(OPTIONS), ["no_such_topic"]);
   }
 
   private queueOf({ client }: Session): Queue<State> {
     const { partitions } = this.plan.settings;
-    return client.workflow<State>(AGENTS, { ...OPTIONS, version: 1, history: false, partitions });
+    return client.queue<State>(AGENTS, { ...OPTIONS, history: false, partitions });
   }
 }

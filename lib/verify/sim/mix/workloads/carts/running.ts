@@ -7,7 +7,7 @@ import type { Session } from "../../session.ts";
 import type { RunningWorkload } from "../../workload.ts";
 import type { MixWorld } from "../../world.ts";
 import { backlogOf } from "../steps/backlog.ts";
-import { startWorker } from "../workers.ts";
+import { QUIET, startWorker } from "../workers.ts";
 import { type Cart, CartLedger, type CartPlan, CARTS, type Settings } from "./ledger.ts";
 import { watchRounds } from "./rounds.ts";
 
@@ -38,7 +38,7 @@ export class RunningCarts implements RunningWorkload {
 
   async setUp(): Promise<void> {
     await this.open();
-    const options = { concurrency: 8, stopOnSignal: false, onError() {} };
+    const options = { concurrency: 8, ...QUIET };
     for (let number = 1; number <= WORKERS; number += 1) {
       startWorker(
         this.world,
@@ -169,15 +169,13 @@ export class RunningCarts implements RunningWorkload {
   /** Declares the workflow afresh, because a loss may have undone its settings. */
   private async open(): Promise<void> {
     const { operator } = this.world;
-    const settings = { ...OPTIONS, steps: true, workflow: true };
-    await operator.retried(() => this.queueOf(operator).configure(settings), ["no_such_topic"]);
+    await operator.retried(() => this.queueOf(operator).configure(OPTIONS), ["no_such_topic"]);
   }
 
   private queueOf({ client }: Session): Queue<State> {
     const { partitions, mode } = this.plan.settings;
-    return client.workflow<State>(CARTS, {
+    return client.queue<State>(CARTS, {
       ...OPTIONS,
-      version: 1,
       history: false,
       partitions,
       ordered: mode === "ordered_with_keys" || mode === "ordered_without_keys",

@@ -81,8 +81,8 @@ export class SubscriptionLedger {
     return (this.reserved.get(event) ?? this.group) !== this.group;
   }
 
-  /** Only the subscription's own cancellations and deletions count. */
-  private isOwed({ id, call }: Message): boolean {
+  /** Returns whether it must get an event. Only its own cancellations and deletions count. */
+  isOwed({ id, call }: Pick<Message, "id" | "call">): boolean {
     const { world: { history }, group } = this;
     // The cancellation of many jobs can be refused after it has changed some.
     const isCancelled = history.calls.some(({ kind, subject, details, endMs, outcome }) =>

@@ -9,11 +9,12 @@ import { RunningEvents, type Settings } from "./running.ts";
 const NAMES = ["welcome", "billing", "audit"];
 const MAX_EVENTS = 25;
 const MAX_RESERVED_EVENTS = 4;
+const MAX_HELD_EVENTS = 2;
 /** A partition that is full of ids or of requests would rightly refuse events for a long time. */
 const MIN_JOB_IDS = 256;
 const MIN_REQUESTS_BYTES = 16_384;
 /** Each dead job takes a span of its table, and the finished jobs after it take another. */
-const MIN_TABLE_SPANS = 2 * (MAX_EVENTS + MAX_RESERVED_EVENTS) + 10;
+const MIN_TABLE_SPANS = 2 * (MAX_EVENTS + MAX_RESERVED_EVENTS + 2 * MAX_HELD_EVENTS) + 10;
 const CREATORS = {
   library: "is created through the library",
   http: "is created over HTTP",
@@ -77,6 +78,16 @@ const publishAgain = action({
   run: ({ number, via }, running) => running.publishAgain(number, via),
 });
 
+const outlastId = action({
+  role: "client",
+  summary: "a program publishes an event again whose jobs have outlasted the lifetime of its id",
+  atMost: MAX_HELD_EVENTS,
+  draw: (random) => ({ forMs: random.pick([500, 3_000, 8_000]) }),
+  describe: ({ forMs }) =>
+    `a program publishes an event again, ${formatDuration(forMs)} after its id's lifetime`,
+  run: ({ forMs }, running) => running.outlastId(forMs),
+});
+
 const cancel = action({
   role: "client",
   summary: "a program cancels jobs of one subscription",
@@ -120,7 +131,7 @@ export const events: Workload<Settings, RunningEvents> = {
   summary: "subscriptions to an event are added, cancelled and deleted",
   weight: 0.5,
   programs: ["worker"],
-  requests: ["broker.append_unique", "groups.configure_work"],
+  requests: ["broker.append_unique", "groups.configure_work", "groups.finished_in_event"],
   favours: ["grow", "worker"],
   plan(random, draft) {
     const partitions = random.pick([1, 1, 2]);
@@ -141,6 +152,7 @@ export const events: Workload<Settings, RunningEvents> = {
     publish_event: publish,
     publish_event_for_one: publishForOne,
     publish_event_again: publishAgain,
+    outlast_event_id: outlastId,
     cancel_event: cancel,
     retry_events: retry,
     delete_subscription: unsubscribe,

@@ -102,7 +102,9 @@ export const history: Workload<Settings, RunningHistory> = {
   favours: ["crash", "recreate", "sleep"],
   plan: drawSettings,
   describe: ({ steps, inputs, workers }) =>
-    `${QUEUE} has ${counted(workers, "worker")}${steps ? ", steps" : ""} and a history ` +
+    `${QUEUE} has ${counted(workers, "worker")}${
+      steps ? " that store a step," : ""
+    } and a history ` +
     `${inputs ? "with" : "without"} inputs`,
   traits: ({ steps, inputs, logs, keepDeadMs, sizes }) => [
     ...steps ? ["steps"] : [],

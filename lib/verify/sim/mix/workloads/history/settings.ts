@@ -16,6 +16,7 @@ const MIN_JOB_IDS = 512;
 export interface Settings {
   readonly partitions: number;
   readonly workers: number;
+  /** Whether the handler calls a step. */
   readonly steps: boolean;
   readonly inputs: boolean;
   readonly logs?: boolean;

@@ -147,10 +147,10 @@ export class JobAdder {
       const storedByMs = message.call.effectUntilMs;
       const { delayMs = 0, uniqueForMs = HOUR_MS } = holder.plan!;
       const { startMs } = holder.message.call;
-      return this.ledger.world.judge.tolerates(
-        startMs + delayMs + uniqueForMs - storedByMs,
-        TOLERANCE_MS,
-      ) ||
+      const leftMs = startMs + delayMs + uniqueForMs - storedByMs;
+      const mayHaveExpired = !this.isHeldAt(holder, storedByMs) &&
+        this.ledger.world.judge.tolerates(leftMs, TOLERANCE_MS);
+      return mayHaveExpired ||
         this.ledger.commandsFor(holder, "cancel_job").some(({ call, selection }) =>
           selection.freeId && call.startMs <= storedByMs
         );
@@ -162,6 +162,17 @@ export class JobAdder {
       "While a topic remembers a job's id, that id adds no second job",
       () => `${job.message.id} and ${other.message.id} both have the id ${job.plan!.id}`,
     );
+  }
+
+  /** A queue holds the id of a job until it has finished. A dead letter finishes a dead job. */
+  private isHeldAt(job: Job, atMs: number): boolean {
+    const { ledger, ledger: { world, settings: { group, topic, declared } } } = this;
+    const mayBeFinished = job.plan!.expiresInMs !== undefined || declared.deadLetters !== null ||
+      job.deliveries.some(({ outcome, reportedMs }) => outcome === "done" && reportedMs <= atMs) ||
+      ledger.commandsFor(job, "cancel_job").some(({ call }) => call.startMs <= atMs) ||
+      world.keys.mayBeSuperseded(topic, job.address);
+    return group === topic && !mayBeFinished &&
+      !world.judge.accepts(ledger.groupLosses().at(0)?.excuse ?? ledger.excuseOf(job.message));
   }
 
   private excuseForRepetition(message: Message): ExcuseName | null {

@@ -3,7 +3,9 @@
  * and reported. It also tells the judge which settings and commands may have applied at a time.
  */
 
+import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
 import { TrilogError } from "../../../../../base/errors.ts";
+import { DECLARED_SETTINGS_LEVEL } from "../../../../../base/levels.ts";
 import { raftGroupName } from "../../../../../broker/replicas/replica_manifest.ts";
 import { coordinatorPartitionOf } from "../../../../../client/connection/coordinators.ts";
 import type { JobGroupSettings } from "../../../../../client/jobs/job_types.ts";
@@ -14,7 +16,8 @@ import type { Call, Period } from "../../history.ts";
 import type { Message } from "../../messages.ts";
 import type { Session } from "../../session.ts";
 import type { MixWorld } from "../../world.ts";
-import type { Change, JobPlan, Settings, WorkerKind } from "./settings.ts";
+import { machineOf } from "../steps/backlog.ts";
+import { type Change, HOUR_MS, type JobPlan, type Settings, type WorkerKind } from "./settings.ts";
 
 export type Outcome = "done" | "retry" | "reject" | "release";
 
@@ -85,6 +88,7 @@ const DEFAULTS: Change = {
   concurrency: null,
   rate: null,
 };
+const QUEUE_DEFAULTS: Change = { timeoutMs: HOUR_MS, keepResultsMs: HOUR_MS };
 
 /** A call that retries or cancels jobs. */
 export interface Command {
@@ -101,6 +105,8 @@ export class JobLedger {
   readonly commands: Command[] = [];
   /** Is called instead of the worker with the next response that has jobs. */
   onDelivery: (() => void) | null = null;
+  /** The time from which a starting worker changes no setting, because its declaration is stored. */
+  private declaredMs = Infinity;
   private readonly jobsByName = new Map<string, Job>();
   private readonly terms: { readonly atMs: number; readonly term: number }[] = [];
 
@@ -192,6 +198,19 @@ export class JobLedger {
     return this.terms.find((one) => one.atMs >= atMs && one.term > term)?.atMs ?? Infinity;
   }
 
+  /** Records the start of a library's worker, which is `ready` once it has declared its queue. */
+  recordStart(ready: Promise<void>): void {
+    const { world, world: { deployment, plan: { cluster } }, settings: { group } } = this;
+    const storesDeclarations = cluster.isUpgraded
+      ? Boolean(machineOf(deployment, group)?.group(group)?.settings.declared)
+      : cluster.newLevel >= DECLARED_SETTINGS_LEVEL;
+    if (!storesDeclarations) return;
+    ready.then(
+      () => this.declaredMs = Math.min(this.declaredMs, world.nowMs),
+      ignoreBecause("a later worker declares the queue"),
+    );
+  }
+
   recordFailure(poll: Poll): void {
     this.recordTerm();
     poll.failedMs = Math.min(poll.failedMs, this.world.nowMs);
@@ -223,11 +242,16 @@ export class JobLedger {
     const loss = this.groupLosses().find(({ cause }) => cause.startMs <= toMs);
     const isLost = this.world.judge.accepts(loss?.excuse);
     const current = isLost ? changes : this.world.history.currentAmong(changes, fromMs);
+    const isQueue = group === topic;
+    const isOverridden = !isLost &&
+      changes.some(({ outcome, startMs, endMs }) =>
+        outcome === "done" && startMs > this.declaredMs && endMs < fromMs
+      );
     const values = [
       ...current.map(({ details }) => details![name]),
-      // The worker of a queue applies its settings again whenever it starts.
-      ...group === topic && name in declared ? [declared[name]] : [],
+      ...isQueue && name in declared && !isOverridden ? [declared[name]] : [],
       ...isLost || changes.length === 0 ? [DEFAULTS[name]] : [],
+      ...isLost && isQueue && name in QUEUE_DEFAULTS ? [QUEUE_DEFAULTS[name]] : [],
     ];
     return values as JobGroupSettings[Name][];
   }

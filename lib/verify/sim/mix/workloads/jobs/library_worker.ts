@@ -16,7 +16,7 @@ import {
   type WorkResponse,
 } from "../../../../../protocol/jobs/work.ts";
 import type { Session } from "../../session.ts";
-import { withoutStack } from "../workers.ts";
+import { QUIET, withoutStack } from "../workers.ts";
 import { queueOf } from "./front_ends.ts";
 import { handle, type WorkerContext } from "./handler.ts";
 import type { Delivery, Outcome, Poll } from "./ledger.ts";
@@ -35,11 +35,12 @@ export class LibraryWorker {
     const options = {
       concurrency: random.pick([1, 1, 3]),
       prefetch: random.pick([1, 10]),
-      onError: () => {},
+      ...QUIET,
     };
     this.processor = queueOf(session, settings)?.process((job) => this.run(job), options) ??
       client.process(settings.topic, { group: settings.group, ...options }, (job) => this.run(job));
     this.finished = this.processor.finished;
+    context.ledger.recordStart(this.processor.ready);
   }
 
   stop(): Promise<void> {

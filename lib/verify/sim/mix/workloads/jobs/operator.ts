@@ -3,7 +3,7 @@
 import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
 import { JUMP_FOLLOWED_AFTER_MS } from "../../../../../consensus/multiraft/time/cluster_time.ts";
 import type { JobGroup } from "../../../../../client/jobs/job_group.ts";
-import type { JobPage } from "../../../../../client/jobs/job_types.ts";
+import type { JobGroupOptions, JobPage } from "../../../../../client/jobs/job_types.ts";
 import { describeWork, resetWorkTo } from "../../../../../client/jobs/work_groups.ts";
 import type { Call } from "../../history.ts";
 import { keyOptionsOf } from "../../keys/settings.ts";
@@ -24,16 +24,18 @@ export class JobOperator {
 
   /** Creates the group if it is missing, and undoes the settings that would hold back its jobs. */
   async open(): Promise<void> {
-    const { world, settings: { declared, keySettings } } = this.ledger;
+    const { world, settings: { group, topic, declared, keySettings } } = this.ledger;
     const keys = keyOptionsOf(keySettings);
-    const settings = { ...declared, concurrency: null, rate: null, ...keys };
+    // A worker may have created a lost queue again with a history, which needs results.
+    const history = group === topic && declared.keepResultsMs === 0 && { history: false };
+    const settings = { ...declared, concurrency: null, rate: null, ...keys, ...history };
     const isOpen = async () =>
       (await this.configure(settings)).outcome === "done" &&
       (await this.setPaused(false, "library")).outcome === "done";
     while (!await isOpen()) await world.sleep(200);
   }
 
-  configure(change: Change): Promise<Call> {
+  configure(change: Omit<Change, "history"> & Pick<JobGroupOptions, "history">): Promise<Call> {
     const topics = [this.ledger.settings.topic];
     return this.change(
       "configure_group",
@@ -117,7 +119,7 @@ export class JobOperator {
     } while (after !== null);
   }
 
-  private change(kind: string, change: Change, send: () => Promise<unknown>): Promise<Call> {
+  private change(kind: string, change: object, send: () => Promise<unknown>): Promise<Call> {
     const { changes, settings: { group } } = this.ledger;
     return this.session.call({ kind, subject: group, details: { ...change } }, (call) => {
       changes.push(call);

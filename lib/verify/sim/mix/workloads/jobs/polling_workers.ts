@@ -101,6 +101,7 @@ abstract class PollingWorker {
     for (let tries = 0; tries < REPORT_TRIES; tries += 1) {
       const isAccepted = await report(outcome).catch(ignoreBecause("the report is repeated", null));
       if (isAccepted) delivery.acknowledgedMs = ledger.world.nowMs;
+      if (isAccepted === false) delivery.lostMs = Math.min(delivery.lostMs, ledger.world.nowMs);
       if (isAccepted !== null) return;
       await this.session.sleep(RETRY_DELAY_MS);
     }

@@ -48,7 +48,9 @@ export class RunningJobs implements RunningWorkload {
 
   /** Each partition gets a job, because a lasting fault may stop only one of them. */
   async probe(): Promise<void> {
-    const { world } = this;
+    const { world, ledger, views } = this;
+    const mayBeMissing = () => world.judge.accepts(ledger.groupLosses().at(0)?.excuse);
+    await finalRead(world, () => views.checkSettings(), mayBeMissing);
     await this.operator.open();
     if (!this.isAssisting) world.judge.watch(this.assist());
     await Promise.all(["p0", "p1", "p2", "p3"].map(async (key) => {

@@ -18,6 +18,9 @@ export type Counts = Readonly<Record<typeof COUNT_NAMES[number], number>>;
 export const VIEWS = ["library", "http", "metrics", "explain"] as const;
 export type View = typeof VIEWS[number];
 
+/** The other settings also follow pauses, the settings for keys or the feature level. */
+const CHECKED_SETTINGS = ["retries", "leaseMs", "timeoutMs", "deadLetters", "rate"] as const;
+
 /** What a client was told about a job during a call. */
 export interface Sighting {
   readonly job: Job;
@@ -63,6 +66,24 @@ export class JobViews {
       );
     }
     return call;
+  }
+
+  /** Checks that the settings are those of the last changes, however often workers have started. */
+  checkSettings(): Promise<Call> {
+    const { ledger, ledger: { world, settings: { group } } } = this;
+    return this.read(world.operator, "describe_group", async () => {
+      const fromMs = world.nowMs;
+      const { settings } = await world.operator.client.jobs(group).describe();
+      for (const name of CHECKED_SETTINGS) {
+        const text = JSON.stringify(settings[name]);
+        const allowed = ledger.valuesOf(name, fromMs).map((value) => JSON.stringify(value));
+        world.judge.require(
+          allowed.includes(text) || world.judge.accepts(ledger.groupLosses().at(0)?.excuse),
+          "An operator's setting lasts until the code changes that setting",
+          () => `${group} has the setting ${name} ${text}, and not ${allowed.join(" or ")}`,
+        );
+      }
+    });
   }
 
   /** Lists all jobs, and resolves with a call whose value is their states. */

@@ -11,7 +11,7 @@ import type { RunningWorkload } from "../../workload.ts";
 import type { MixWorld } from "../../world.ts";
 import { isDeletedByRetention } from "../deleted_jobs.ts";
 import { backlogOf } from "../steps/backlog.ts";
-import { startWorker, withoutStack } from "../workers.ts";
+import { QUIET, startWorker, withoutStack } from "../workers.ts";
 
 export const PURCHASES = "purchases";
 export const PARCELS = "purchases-parcels";
@@ -21,13 +21,7 @@ export const DEFECTS = ["none", "parent", "child", "both"] as const;
 const QUEUES = [PURCHASES, PARCELS];
 const ONCE = "A repaired job is charged and shipped once";
 /** Only a `PermanentError` makes a job dead with so many retries. */
-const OPTIONS = {
-  steps: true,
-  retries: 1_000,
-  backoffMs: 20,
-  longestBackoffMs: 200,
-  leaseMs: 4_000,
-};
+const OPTIONS = { retries: 1_000, backoffMs: 20, longestBackoffMs: 200, leaseMs: 4_000 };
 const POLL_MS = 500;
 const POLLS_PER_PROBE = 10;
 const badRelease = () => withoutStack(new PermanentError("a bad release"));
@@ -198,7 +192,7 @@ export class RunningRepairs implements RunningWorkload {
     const parcels = this.queueOf(session, PARCELS);
     return this.queueOf(session, queue).process(
       (job) => queue === PARCELS ? this.ship(job) : this.charge(job, parcels),
-      { concurrency: 4, onError() {} },
+      { concurrency: 4, ...QUIET },
     );
   }
 

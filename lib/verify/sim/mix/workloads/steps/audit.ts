@@ -55,6 +55,7 @@ export class StepAudit {
     }
     const jobs = [...ledger.jobs.values()];
     await Promise.all(jobs.filter(({ address }) => address !== null).map((job) => this.check(job)));
+    this.checkDeletions();
     this.checkCalls();
     this.checkKeys();
     for (const { name } of ledger.settings.queues) await this.checkCounts(name);
@@ -173,6 +174,25 @@ export class StepAudit {
       const [left, right] = [seen, { address, state, nonce }].map((one) => JSON.stringify(one));
       const evidence = () => `saw ${left} of ${name}, and not ${right}`;
       ledger.require(job, left === right, "A parent sees the first ending of a child", evidence);
+    }
+  }
+
+  /** The deletion of a queue first cancels its jobs, which sends their outcomes. */
+  private checkDeletions(): void {
+    const { ledger, world: { history, judge, messages } } = this;
+    const deletions = history.possibleCalls(["delete_queue"], null).filter(({ value }) => value);
+    for (const job of ledger.jobs.values()) {
+      const { parent, plan, name, address, workflow: { call } } = job;
+      const deletion = deletions.find(({ subject, startMs }) =>
+        subject === plan.queue && call.outcome === "done" && call.endMs < startMs
+      );
+      if (deletion === undefined || parent !== null) continue;
+      if (this.outcomes.has(job)) continue;
+      judge.requireExcuse(
+        ledger.excuseOf(job, deletion) ?? messages.excuseForGap(OUTCOMES_TOPIC, call.startMs),
+        "The deletion of a queue cancels its jobs first",
+        () => `job ${name} at ${address} has no outcome`,
+      );
     }
   }
 

@@ -1,4 +1,4 @@
-/** This module reads from the leaders' state what a queue with steps has not finished yet. */
+/** This module reads from the leaders' state what a work group has not finished yet. */
 
 import type { GroupMachine } from "../../../../../coordinator/machine.ts";
 import type { Deployment } from "../../../deployment/deployment.ts";
@@ -31,6 +31,8 @@ export function backlogOf(
       reasons.push(`${queue}/${partition} has ${table.count(state)} ${state} jobs`);
     }
     for (const { offset } of machine.records.of(number)?.records.values() ?? []) {
+      // A dead job keeps its record for a retry.
+      if (table.at(offset)?.state === "dead") continue;
       reasons.push(`job ${queue}/${partition}/${offset} has a record`);
     }
   }

@@ -19,7 +19,7 @@ function drawQueue(random: Prng, { queues }: Settings): QueuePlan {
 export const KEY_ACTIONS = {
   configure_workflow_keys: action({
     role: "operator",
-    summary: "the limits for each key or the debouncing of a queue with steps are changed",
+    summary: "the limits for each key or the debouncing of a queue of workflows are changed",
     weight: 2,
     appliesTo: hasKeys,
     draw(random, _, settings) {
@@ -31,7 +31,7 @@ export const KEY_ACTIONS = {
   }),
   cancel_workflow_key: action({
     role: "operator",
-    summary: "the jobs of a key in a queue with steps are cancelled",
+    summary: "the jobs of a key in a queue of workflows are cancelled",
     weight: 0.5,
     appliesTo: hasKeys,
     draw: (random, _, settings) => ({

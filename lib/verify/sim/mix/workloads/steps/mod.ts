@@ -177,7 +177,7 @@ const JOB_COMMANDS = {
 const QUEUE_COMMANDS = {
   pause_workflows: action({
     role: "operator",
-    summary: "a queue with steps is paused for a while",
+    summary: "a queue of workflows is paused for a while",
     draw: (random, _, settings) => ({
       queue: drawQueue(random, settings),
       forMs: drawDuration(random),
@@ -205,7 +205,7 @@ const QUEUE_COMMANDS = {
   }),
   reset_workflows: action({
     role: "operator",
-    summary: "the workers of a queue with steps are stopped, and the queue is reset",
+    summary: "the workers of a queue of workflows are stopped, and the queue is reset",
     weight: 0.5,
     atMost: 2,
     draw: (random, _, settings) => ({
@@ -219,7 +219,7 @@ const QUEUE_COMMANDS = {
   }),
   delete_workflows: action({
     role: "operator",
-    summary: "the workers of a queue with steps are stopped, and the queue is deleted",
+    summary: "the workers of a queue of workflows are stopped, and the queue is deleted",
     atMost: 2,
     draw: (random, _, settings) => ({
       queue: random.chance(0.5) ? settings.queues.at(-1)!.name : drawQueue(random, settings),

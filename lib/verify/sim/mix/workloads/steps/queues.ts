@@ -14,7 +14,6 @@ export function queueOf(session: Session, settings: Settings, name: string): Wor
   return declared.getOrInsertComputed(session, () => new Map()).getOrInsertComputed(name, () => {
     const { isOrdered, hasRetries } = settings.queues.find((queue) => queue.name === name)!;
     return session.client.queue(name, {
-      steps: true,
       outcomes: OUTCOMES_TOPIC,
       ordered: isOrdered,
       leaseMs: settings.leaseMs,

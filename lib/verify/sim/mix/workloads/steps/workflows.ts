@@ -8,7 +8,7 @@ import type { PartKind, Settings } from "./settings.ts";
 export type Part =
   /** Parallel steps, each of which sends a message to `topic` unless that is null. */
   | { readonly kind: "steps"; count: number; bytes: number; topic: string | null }
-  /** Saves of a cursor, each with a message if there is a `topic`. The handler then works for a while. */
+  /** A step that saves a cursor, each time with a message if there is a `topic`, and then works. */
   | { readonly kind: "cursor"; saves: number; workMs: number; topic?: string | null }
   | { readonly kind: "sleep"; forMs: number }
   | { readonly kind: "signal"; signals: readonly string[]; timeoutMs: number | null }
@@ -100,7 +100,9 @@ export function timeoutOf(part: Part): number | null {
 }
 
 export function stepCountOf(parts: readonly Part[]): number {
-  return parts.reduce((sum, part) => sum + (part.kind === "steps" ? part.count : 1), 0);
+  const countOf = (part: Part) =>
+    part.kind === "steps" ? part.count : part.kind === "cursor" ? 2 : 1;
+  return parts.reduce((sum, part) => sum + countOf(part), 0);
 }
 
 /** Returns an upper bound for the size of a record with these parts and signals. */

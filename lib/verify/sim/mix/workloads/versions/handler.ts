@@ -6,9 +6,6 @@ import { withoutStack } from "../workers.ts";
 import type { Run, StepStart, VersionLedger } from "./ledger.ts";
 import { type Notice, NOTICES, SIGNAL, type State } from "./orders.ts";
 
-/** A release without a version passes its jobs on after this time. */
-const HANDOVER_MS = 500;
-
 type Job = QueueJob<State>;
 type StepFunction = Parameters<Job["step"]>[1];
 
@@ -29,8 +26,6 @@ export class RenewalHandler {
     const life = ledger.lifeOf(ledger.orders[order], job.address);
     const given = { life, round, session, workerVersion: version, jobVersion: job.version };
     const run = ledger.beginRun(given, job.restarts, job.idempotencyKey);
-    if (job.version === 0) await this.step(job, run, "register", () => {});
-    if (version === 0) return void await job.release({ delayMs: HANDOVER_MS });
     await this.bill(job, run);
     await this.deliver(job, run);
     const isLast = round === life.order.rounds.length - 1;

@@ -145,7 +145,7 @@ export class VersionLedger {
     const lastRound = life.rounds.length - 1;
     const start = { run, name, highestVersion, isCancelled, isCleanedUp, lastRound };
     if (run.workerVersion > highestVersion && life.rounds[0]?.version !== undefined) {
-      this.count(highestVersion === 0 ? "adopted_versions" : "raised_versions");
+      this.count("raised_versions");
     }
     life.highestVersion = Math.max(highestVersion, run.workerVersion);
     life.running.add(start);
@@ -161,7 +161,7 @@ export class VersionLedger {
     const isSame = (life.rounds[round].version ??= jobVersion) === jobVersion;
     this.require(life, isSame, "A job keeps its version until it restarts", stored);
     if (life.isCancelled) this.count("drained_steps");
-    if (isCancelled && workerVersion > 0) run.knowsCancellation = true;
+    if (isCancelled) run.knowsCancellation = true;
   }
 
   noteBill({ life, round }: Run, billedBy: number): void {

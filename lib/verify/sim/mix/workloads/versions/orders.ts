@@ -12,7 +12,7 @@ export const NEWEST_VERSION = 3;
 export interface Settings {
   readonly partitions: number;
   readonly isOrdered: boolean;
-  /** The first version of each worker, where 0 stands for a release without one. */
+  /** The first version of each worker. */
   readonly versions: readonly number[];
 }
 

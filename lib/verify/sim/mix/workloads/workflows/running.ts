@@ -9,7 +9,7 @@ import type { RunningWorkload } from "../../workload.ts";
 import type { MixWorld } from "../../world.ts";
 import { isDeletedByRetention } from "../deleted_jobs.ts";
 import { backlogOf } from "../steps/backlog.ts";
-import { startWorker, withoutStack } from "../workers.ts";
+import { QUIET, startWorker, withoutStack } from "../workers.ts";
 
 export const CHECKOUTS = "checkouts";
 /** How shipping goes wrong. With `dead`, the job dies before its first step and needs a rerun. */
@@ -84,8 +84,7 @@ export class RunningWorkflows implements RunningWorkload {
         (session, crash) =>
           this.queueOf(session).process((job) => this.checkOut(job, crash), {
             concurrency: 4,
-            stopOnSignal: false,
-            onError() {},
+            ...QUIET,
           }),
       );
     }
@@ -233,12 +232,11 @@ export class RunningWorkflows implements RunningWorkload {
   /** Declares the workflow afresh, because a loss may have undone its settings. */
   private async open(): Promise<void> {
     const { operator } = this.world;
-    const settings = { ...OPTIONS, steps: true, workflow: true };
-    await operator.retried(() => this.queueOf(operator).configure(settings), ["no_such_topic"]);
+    await operator.retried(() => this.queueOf(operator).configure(OPTIONS), ["no_such_topic"]);
   }
 
   private queueOf({ client }: Session): Queue<number> {
-    return client.workflow<number>(CHECKOUTS, { ...OPTIONS, ...this.plan.settings });
+    return client.queue<number>(CHECKOUTS, { ...OPTIONS, ...this.plan.settings });
   }
 
   private get excuse(): ExcuseName | null {
