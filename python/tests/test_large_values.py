@@ -74,11 +74,11 @@ def test_every_value_returns_in_a_worker_and_in_a_replay(releases):
 
 
 def test_a_job_within_the_limits_of_a_record_sends_no_further_request(releases, requests):
-    job = releases.deploy(agent_of(releases, {"page": "x" * 262_142}), None).add(None)
+    job = releases.deploy(agent_of(releases, {"page": "x" * 262_142}), 1).add(None)
     reaches(job, "suspended").signal("go")
     job.result(PATIENCE)
     of_worker = [one for one in requests if "job" in (one.fields or {})]
-    assert routes_of(of_worker) == ["step", "wait", "wait"]
+    assert routes_of(of_worker) == ["version", "step", "wait", "wait"]
 
 
 def test_lost_responses_and_a_new_coordinator_repeat_no_step(releases, monkeypatch):

@@ -53,7 +53,15 @@ OPTIONS = {
     "watch": {"timeout": 2},
 }
 #: A server may work on these for so many seconds without a sign of life.
-LENGTHY = {"search": 35, "search_jobs": 35, "history": 35, "retry": 65, "cancel": 65, "rerun": 65}
+LENGTHY = {
+    "search": 35,
+    "search_jobs": 35,
+    "history": 35,
+    "retry": 65,
+    "cancel": 65,
+    "rerun": 65,
+    "delete": 65,
+}
 
 
 @pytest.fixture(params=["dead", "silent", "overloaded"])

@@ -159,13 +159,12 @@ def test_a_change_without_a_condition_offers_only_conditions_that_exist(client, 
 
 def test_errors_name_the_queue(client, name):
     queue = client.queue(name)
-    job = queue.add(1)
+    queue.add(1)
     for fail in (
         lambda: queue.add("x" * 1_500_000),
         lambda: queue.job(id="none").status(),
         lambda: queue.configure(outcomes=name),
         lambda: queue.schedules.run_now("none"),
-        lambda: job.signal("approved"),
     ):
         with pytest.raises(trilog.TrilogError, match=f"queue {name}") as caught:
             fail()

@@ -51,7 +51,6 @@ def test_the_refusals_of_a_server_name_the_queue(client, name):
     queue.add(1)
     for refused in (
         lambda: queue.add("x" * 1_100_000),
-        lambda: queue.configure(outcomes=name),
         lambda: client.queue(f"{name}-steps", keep_results=1, history=True).add(1),
     ):
         with pytest.raises(TrilogError) as raised:

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 import pytest
-from processes import BINARY, eventually, fails_with
+from processes import BINARY, eventually, fails_with, run_trilog
 
 import trilog
 from trilog.testing import SentMessage, Server, Wait, run_job, run_job_async
@@ -200,7 +200,10 @@ def test_a_test_finds_the_jobs_that_its_application_has_added(trilog_server):
         return 200
 
     hooks.add({"name": "Müller"}, id="order-42", key="shop")
-    client.queue("mail", keep_results=0).add("welcome", id="order-43")
+    mail.add("welcome", id="order-43")
+    # Unlike a queue, a group on another topic stores nothing about its finished jobs.
+    run_trilog("topic", "create", "clicks")
+    run_trilog("group", "set", "audit", "--topic", "clicks")
     trilog_server.work(hooks)
     trilog_server.idle(hooks)
     [job] = hooks.search(text="MÜLLER", since=timedelta(hours=1), until=None).jobs
@@ -213,7 +216,7 @@ def test_a_test_finds_the_jobs_that_its_application_has_added(trilog_server):
     while (page := client.search_jobs(id_prefix="order-4", limit=1, after=after)).next:
         found, kinds, after = found + page.jobs, kinds + page.omissions, page.next
     assert sorted(job.queue for job in found + page.jobs) == ["hooks", "mail"]
-    assert [(one.queue, one.kind) for one in kinds + page.omissions] == [("mail", "no_history")]
+    assert [(one.queue, one.kind) for one in kinds + page.omissions] == [("audit", "no_history")]
 
     async def search():
         async with trilog.AsyncClient(**LOGIN) as other:

@@ -94,6 +94,8 @@ def test_setup_creates_the_queues_with_their_settings(tasks):
     task_queue().configure(retries=9)
     call_command("trilog_setup", stdout=output)
     assert "Updated queue default\nCreated queue idle\nCreated queue direct" in output.getvalue()
+    assert task_queue().describe()["settings"]["retries"] == 9
+    task_queue().configure(reset_omitted=True)
     assert task_queue().describe()["settings"]["retries"] == 3
     with pytest.raises(CommandError, match="Cannot find queue mail"):
         call_command("trilog_setup", queue=["mail"])
@@ -424,7 +426,7 @@ def test_a_test_server_runs_the_tasks_in_the_outbox(tasks):
 )
 def test_the_default_policy_governs_exceptions_and_timeouts(tasks, work, name, option, expected):
     settings = {"retries": 3, "backoff": 0.01, "timeout": 0.5}
-    with backend_of(name, settings, retry=option):
+    with backend_of(name, settings, retry=option, safe_defaults=False):
         attempts = {"fail": len(run_job(task_queue(name), {"task": "shop.tasks.fail"}).errors)}
         work(task_queue(name), concurrency=2)
         slow = [getattr(tasks, one).using(queue_name=name) for one in expected if one != "fail"]
@@ -537,7 +539,7 @@ def test_a_task_loses_no_attempt_while_connecting_hangs(tasks, work, name, caplo
         finally:
             has_recovered.set()
         outcomes = sorted((result.status, result.attempts) for result in map(finished, results))
-    assert outcomes == [("FAILED", 1), ("SUCCESSFUL", 1)]
+    assert outcomes == [("SUCCESSFUL", 1), ("SUCCESSFUL", 2)]
 
 
 def test_a_failed_commit_in_middleware_has_the_retries_of_its_task(tasks, name):

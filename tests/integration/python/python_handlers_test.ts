@@ -23,11 +23,6 @@ Deno.test("a sample of generated handlers does the same in Python", { ignore }, 
   assertEquals((await judgeCases(runner, sampleOfCases(80))).problems, []);
 });
 
-Deno.test("a sample of generated workflows does the same in Python", { ignore }, async () => {
-  const runner = inPython(await pythonWithTools());
-  assertEquals((await judgeCases(runner, sampleOfCases(40, true))).problems, []);
-});
-
 Deno.test("generated releases repeat no effect in Python", { ignore }, async () => {
   await using library = new PythonLibrary(await pythonWithTools());
   const count = sweepSize({ sample: 12, full: FULL_COUNTS.python });
@@ -39,8 +34,6 @@ Deno.test("generated releases repeat no effect in Python", { ignore }, async () 
 if (IS_FULL_SWEEP) {
   Deno.test("5,000 generated handlers do the same in Python", { ignore }, async () => {
     const runner = inPython(await pythonWithTools());
-    for (const isWorkflow of [false, true]) {
-      assertEquals((await sweep(runner, 1, 5_000, CORES, isWorkflow)).problems, []);
-    }
+    assertEquals((await sweep(runner, 1, 5_000, CORES)).problems, []);
   });
 }

@@ -30,7 +30,7 @@ TASKS = {
         "QUEUES": ["default", "idle"],
         "OPTIONS": {
             "outbox": "default",
-            "queues": {"default": {"retries": 3, "backoff": 0.01}},
+            "queues": {"default": {"retries": 3, "backoff": 0.01, "invalid_input_grace": 0}},
             "middleware": ["shop.tasks.report_final_failures"],
         },
     },
