@@ -32,7 +32,7 @@ export function backlogOf(
     }
     for (const { offset } of machine.records.of(number)?.records.values() ?? []) {
       // A dead job keeps its record for a retry.
-      if (table.at(offset)?.state === "dead") continue;
+      if (["dead", "copied"].includes(table.at(offset)?.state ?? "")) continue;
       reasons.push(`job ${queue}/${partition}/${offset} has a record`);
     }
   }
