@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { deleteGroupAlone, deleteQueue } from "../../lib/client/queues/queue_deletion.ts";
-import { changeJobsMethod, whoamiMethod } from "../../lib/protocol/mod.ts";
+import { changeJobsMethod, deleteTopicMethod, whoamiMethod } from "../../lib/protocol/mod.ts";
 import { failure, scenario, smallScenario } from "../coordinator/jobs/results/scenario.ts";
 
 /** Leaves `count` jobs waiting for a signal, each with a clean-up message for the topic `removals`. */
@@ -103,6 +103,20 @@ Deno.test("a user who may not delete the topic cancels nothing", () =>
     const restricted = Object.create(client, { managers: { value: { request } } });
     await failure(deleteQueue(restricted, "boxes", () => {}), "not_authorized");
     assertEquals((await boxes.counts()).suspended, 1);
+  }));
+
+Deno.test("a deletion that is refused after it has cancelled jobs has an unknown outcome", () =>
+  smallScenario(async (scene) => {
+    const { client } = scene;
+    const boxes = client.queue("boxes");
+    await suspendJobs(scene, boxes, (box) => boxes.add(box));
+    const request = (method, ...rest) =>
+      method === deleteTopicMethod
+        ? Promise.reject(new TrilogError("not_authorized", "Cannot delete: it needs admin"))
+        : client.managers.request(method, ...rest);
+    const revoked = Object.create(client, { managers: { value: { request } } });
+    await failure(deleteQueue(revoked, "boxes", () => {}), "outcome_unknown", "been cancelled");
+    assertEquals((await boxes.counts()).cancelled, 1);
   }));
 
 Deno.test("the group of a queue can be deleted only after its topic", () =>

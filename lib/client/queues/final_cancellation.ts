@@ -5,7 +5,8 @@
 
 import { errorReason } from "../../base/async/failures.ts";
 import { unwrapDiskFull } from "../../base/async/retry.ts";
-import { toTrilogError } from "../../base/errors.ts";
+import { sentenceOf, toTrilogError, TrilogError } from "../../base/errors.ts";
+import { sentence } from "../../base/text/sentence.ts";
 import { formatDuration } from "../../base/text/units.ts";
 import { type Clock, sleep } from "../../base/time/clock.ts";
 import { changeJobsMethod, type JobQuery, selectJobsMethod } from "../../protocol/mod.ts";
@@ -24,21 +25,43 @@ const REQUEST_TIMEOUT_MS = 3_000;
 const RETRY_DELAY_MS = 100;
 const ALL_JOBS: JobQuery = { state: null, topic: null, error: null, after: null };
 
-/** Returns a warning for after the deletion if some jobs that may owe a message are left. */
-export async function cancelBeforeDeletion(
+/**
+ * Cancels the jobs, and returns the result of `remove`. It warns if some jobs that may owe a message
+ * were left. Once a job may have been cancelled, a refusal no longer means that nothing has changed.
+ */
+export async function cancelAndDelete(
   client: CancellationAccess,
   group: FoundWorkGroup,
-): Promise<string | null> {
-  if (!group.settings.steps) return null;
-  const reason = await cancelInTime(client, group);
-  return reason && `Some jobs of ${group.name} were deleted without being cancelled, so their ` +
-      `clean-up messages and outcomes were not sent: ${reason}`;
+  warn: (warning: string) => void,
+  remove: () => Promise<boolean>,
+): Promise<boolean> {
+  let mayHaveCancelled = false;
+  try {
+    const onCancel = () => mayHaveCancelled = true;
+    const reason = group.settings.steps ? await cancelInTime(client, group, onCancel) : null;
+    const existed = await remove();
+    if (reason === null) return existed;
+    warn(
+      `Some jobs of ${group.name} were deleted without being cancelled, so their clean-up ` +
+        `messages and outcomes were not sent: ${reason}`,
+    );
+    return existed;
+  } catch (thrown) {
+    const error = toTrilogError(thrown);
+    if (!mayHaveCancelled || error.outcomeUnknown) throw thrown;
+    const reason = sentence`its jobs may have been cancelled. Delete it again. ${
+      sentenceOf(error)
+    }`;
+    const message = sentence`Cannot finish the deletion of ${group.name}: ${reason}`;
+    throw new TrilogError("outcome_unknown", message, { cause: thrown });
+  }
 }
 
 /** Returns why it has given up, or null. */
 async function cancelInTime(
   client: CancellationAccess,
   group: FoundWorkGroup,
+  onCancel: () => void,
 ): Promise<string | null> {
   const { clock } = client;
   const endMs = clock.monotonicMs() + TIME_LIMIT_MS;
@@ -54,8 +77,9 @@ async function cancelInTime(
         : await deadLetterLagOf(client, group.name, REQUEST_TIMEOUT_MS);
       if (letters?.reason) return `its dead letters could not be copied (${letters.reason})`;
       if (letters !== undefined) await sleep(clock, RETRY_DELAY_MS);
-      else if (await cancelPage(client, group.name, queries[0])) queries.push(queries.shift()!);
-      else queries.shift();
+      else if (await cancelPage(client, group.name, queries[0], onCancel)) {
+        queries.push(queries.shift()!);
+      } else queries.shift();
     } catch (thrown) {
       const error = unwrapDiskFull(toTrilogError(thrown));
       if (error.code === "no_such_group") return null;
@@ -101,6 +125,7 @@ async function cancelPage(
   client: CancellationAccess,
   group: string,
   query: JobQuery,
+  onCancel: () => void,
 ): Promise<boolean> {
   const { jobs, isIncomplete } = await callCoordinatorOf(client, group, selectJobsMethod, {
     group,
@@ -112,6 +137,7 @@ async function cancelPage(
   }
   const options = { skipsOriginals: false, skipsReported: false, force: true };
   const request = { group, action: "cancel", jobs, ...options } as const;
+  onCancel();
   await callCoordinatorOf(client, group, changeJobsMethod, request, REQUEST_TIMEOUT_MS);
   return true;
 }

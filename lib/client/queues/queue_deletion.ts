@@ -13,7 +13,7 @@ import { type ConfigurationAccess, ownHistoryTopics } from "../jobs/group_config
 import { deleteWork, isGroupGone } from "../jobs/work_group_deletion.ts";
 import { findWorkGroup, type FoundWorkGroup } from "../jobs/work_group_lookup.ts";
 import { ADMIN_TIMEOUT_MS, TopicAdmin } from "../topic_admin.ts";
-import { cancelBeforeDeletion, type CancellationAccess } from "./final_cancellation.ts";
+import { cancelAndDelete, type CancellationAccess } from "./final_cancellation.ts";
 
 type DeletionAccess = ConfigurationAccess & CancellationAccess;
 type Warn = (warning: string) => void;
@@ -29,14 +29,13 @@ export async function deleteQueue(
 ): Promise<boolean> {
   const group = await findWorkGroup(client, name);
   if (group !== null) requireDeletable(group);
-  // If the topic's deletion is going to be refused, the jobs must stay as they are.
-  const warning = group !== null && await mayAdminister(client, name)
-    ? await cancelBeforeDeletion(client, group)
-    : null;
   // If the topic remained without its group, the finished jobs could run again.
   const admin = new TopicAdmin(client);
-  const hadTopic = await admin.delete(name);
-  if (warning !== null) warn(warning);
+  const deleteTopic = () => admin.delete(name);
+  // If the topic's deletion is going to be refused, the jobs must stay as they are.
+  const hadTopic = group !== null && await mayAdminister(client, name)
+    ? await cancelAndDelete(client, group, warn, deleteTopic)
+    : await deleteTopic();
   const history = group?.settings.history;
   try {
     for (const topic of ownHistoryTopics(name, history)) await admin.delete(topic);
@@ -75,12 +74,10 @@ export async function deleteGroupAlone(
       `run \`trilog group reset ${argumentWord(name)} ${flagWord("topic", name)} --to earliest\``;
     throw new TrilogError("invalid_argument", `Cannot delete group ${name}: ${reason}`);
   }
-  const warning = group?.kind === "subscription" && group.workers.length === 0
-    ? await cancelBeforeDeletion(client, group)
-    : null;
-  const existed = await deleteWork(client, name);
-  if (warning !== null) warn(warning);
-  return existed;
+  const deleteGroup = () => deleteWork(client, name);
+  return group?.kind === "subscription" && group.workers.length === 0
+    ? await cancelAndDelete(client, group, warn, deleteGroup)
+    : await deleteGroup();
 }
 
 export function noSuchQueue(name: string): TrilogError {
