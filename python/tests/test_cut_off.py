@@ -39,7 +39,9 @@ async def check_outage(has_option, healthy_seconds, outage):
     ledger = Ledger(leases, 0, Turns(1), mock.Mock(), has_option)
     assignment = Assignment(mock.Mock(is_being_killed=False), 0, Plan(definition, 2, False))
     ledger.assignments.append(assignment)
-    ledger.receive({"jobs": [{"job": name} for name in names], "may_prefetch": True}, 2)
+    ledger.receive(
+        {"jobs": [{"job": name, "last_attempt": False} for name in names], "may_prefetch": True}, 2
+    )
     ledger.start(assignment, "running")
     ledger.end(assignment, "ended", "done", {}, 0)
     send = assignment.process.link.send = mock.Mock()

@@ -51,7 +51,10 @@ def queue_with(turns, names, immediate):
     queue = ledger.Ledger(Leases(definition, None, print), 0, turns, mock.Mock())
     process = mock.Mock(is_being_killed=False)
     queue.assignments.append(Assignment(process, 0, Plan(definition, len(names), False)))
-    queue.receive({"jobs": [{"job": name} for name in names], "may_prefetch": True}, immediate)
+    queue.receive(
+        {"jobs": [{"job": name, "last_attempt": False} for name in names], "may_prefetch": True},
+        immediate,
+    )
     return queue, queue.assignments[0]
 
 
