@@ -90,7 +90,7 @@ def test_deliveries_share_a_timer_and_keep_their_own_deadlines(clock):
     queue.start(assignment, "first")
     for name in ("late", "started", "later"):
         clock.advance(0.25)
-        queue.receive({"jobs": [{"job": name}], "may_prefetch": True}, 0)
+        queue.receive({"jobs": [{"job": name, "last_attempt": False}], "may_prefetch": True}, 0)
     queue.start(assignment, "started")
     released = []
     for _ in range(5):
