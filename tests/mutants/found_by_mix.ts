@@ -423,6 +423,14 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     put: "machine.state.topics.get(name).partitions.length",
     breaks: "The first use of keys or large values fails on a manager that does not lead.",
   },
+  {
+    name: "restored-signals-withhold-their-jobs",
+    file: "lib/coordinator/workflows/record_table.ts",
+    find: "(interruptedAfter === null || signals.length > 0)",
+    put: "interruptedAfter === null",
+    breaks:
+      "After a restore, signals for jobs that have not started keep those jobs from starting.",
+  },
 ];
 
 export const foundByMixMutants: readonly Mutant[] = FAULTS.map((fault) => (

@@ -68,7 +68,8 @@ export class PartitionRecords {
     if (hasStoredFailure(record)) this.failedCount += sign;
     this.flagSum += sign * (2 * ((interruptedAfter ?? -1) + 1) + Number(record.hasReportedDeath));
     for (const { refuseLate } of steps) if (refuseLate) this.flagSum += sign;
-    const isEarly = !hasRun && link === null && interruptedAfter === null;
+    // A restore marks every record as interrupted, even if no worker has received its job.
+    const isEarly = !hasRun && link === null && (interruptedAfter === null || signals.length > 0);
     if (isEarly) this.earlyBytes += sign * bytes;
     const operation = sign === 1 ? "add" : "delete";
     if (!hasRun && link !== null) this.newChildren[operation](offset);
