@@ -4,9 +4,8 @@
  */
 
 import { exceededLimitOf, MAX_RESULT_BYTES } from "../../protocol/jobs/job_results.ts";
+import { DEFAULTS_CURSOR } from "../../protocol/jobs/job_steps.ts";
 import type { JobSteps } from "../workflows/job_steps.ts";
-
-export const DEFAULTS_CURSOR = "trilog-defaults";
 
 type Path = readonly string[];
 type Scalar = string | number | boolean;

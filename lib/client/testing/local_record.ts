@@ -3,12 +3,12 @@
 import { utf8Length } from "../../base/encoding/bytes.ts";
 import { optionalJsonText, serializeJson } from "../../base/encoding/json_text.ts";
 import { groupedNumber } from "../../base/text/units.ts";
-import { DEFAULTS_CURSOR } from "../queues/input_defaults.ts";
 import { FAILURES_CURSOR } from "../workflows/deferred_failures.ts";
 import { jsonOf, parsedJson } from "../jobs/job_json.ts";
 import type { StepFailure } from "../workflows/step_error.ts";
 import type { ValueOptions } from "../values/value_options.ts";
 import {
+  DEFAULTS_CURSOR,
   MAX_RECORD_BYTES,
   MAX_STEPS,
   RESERVED_SHARE,

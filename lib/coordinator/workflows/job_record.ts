@@ -8,6 +8,7 @@ import * as t from "../../base/encoding/codec.ts";
 import {
   type ChildEnding,
   type ChildEntry,
+  DEFAULTS_CURSOR,
   recordedSignal,
   refuseLateField,
   stepErrorField,
@@ -160,9 +161,14 @@ export function withLifetime(record: JobRecord, fields: Partial<Lifetime>): JobR
   return { ...record, lifetime, bytes: record.bytes + addedBytes };
 }
 
-/** Returns whether a job has stored a step or begun a wait, even if a restart has removed them. */
+/**
+ * Returns whether a job has stored a step or begun a wait, even if a restart has removed them. The
+ * defaults of its input do not count, because a library stores them before the handler runs.
+ */
 export function hasBegun(record: JobRecord | undefined): boolean {
-  return record !== undefined && (record.steps.length > 0 || lifetimeOf(record).restarts > 0);
+  if (record === undefined) return false;
+  return lifetimeOf(record).restarts > 0 ||
+    record.steps.some(({ kind, name }) => kind !== "cursor" || name !== DEFAULTS_CURSOR);
 }
 
 /** Returns null for a job that has not begun, which takes the version of its next worker. */

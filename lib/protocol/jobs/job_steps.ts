@@ -41,6 +41,9 @@ export const MAX_SIGNALS_BYTES: number = DEFAULT_LIMITS.signalBytesPerJob;
 /** This signal ends the present or next sleep of a job, or lets another wait time out. */
 export const WAKE_SIGNAL = "trilog-wake";
 
+/** The cursor in which a library stores the defaults that a validator has added to a job's input. */
+export const DEFAULTS_CURSOR = "trilog-defaults";
+
 /** A `signal` step is a wait for one of several signals. The last three kinds are waits. */
 export const STEP_KINDS = ["step", "cursor", "sleep", "signal", "children"] as const;
 export type StepKind = typeof STEP_KINDS[number];

@@ -2,7 +2,7 @@
 
 import { callCoordinatorOf } from "../../../lib/client/connection/coordinators.ts";
 import { settingsRequestOf } from "../../../lib/client/jobs/job_group_options.ts";
-import { DEFAULTS_CURSOR } from "../../../lib/client/queues/input_defaults.ts";
+import { DEFAULTS_CURSOR } from "../../../lib/protocol/jobs/job_steps.ts";
 import { requestOf } from "../../../lib/client/workflows/step_requests.ts";
 import { WORKFLOW_VERSION } from "../../../lib/client/workers/work_options.ts";
 import { configureWorkMethod, storeStepsMethod } from "../../../lib/protocol/mod.ts";

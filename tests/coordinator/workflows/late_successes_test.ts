@@ -4,6 +4,7 @@ import { assertEquals } from "@std/assert";
 import { SERVED_LEVEL } from "../../../lib/base/levels.ts";
 import { encodeChanges } from "../../../lib/coordinator/jobs/table/changes.ts";
 import { EMPTY_WORK } from "../../../lib/coordinator/jobs/results/result_tracker.ts";
+import { DEFAULTS_CURSOR } from "../../../lib/protocol/jobs/job_steps.ts";
 import { scenario, smallScenario } from "../jobs/results/scenario.ts";
 import { filled, TestWorker } from "../jobs/work_world.ts";
 import { messagesIn } from "./observations.ts";
@@ -64,7 +65,24 @@ Deno.test("the late success of a child with a signal reaches its parent", () =>
     await worker.stop();
   }));
 
+for (const level of [SERVED_LEVEL, undefined]) {
+  const where = level ? ` at level ${level}` : "";
+  Deno.test(`a late success counts although the defaults of its input are stored${where}`, () =>
+    scenario(
+      async (world) => {
+        const { handle, slow, job, other } = await expired(world);
+        const defaults = { kind: "cursor", name: DEFAULTS_CURSOR, value: '[[["to"],"x"]]' };
+        assertEquals(await other.store(await other.take(), defaults), "stored");
+        assertEquals((await slow.report(job, returning("late"))).lost, []);
+        assertEquals(await handle.result(), "late");
+      },
+      level,
+      { managers: 1, brokers: 1 },
+    ));
+}
+
 const OBSTACLES = {
+  "has saved a cursor": ({ other }, job) => other.store(job, { kind: "cursor", name: "row" }),
   "has stored a step": ({ other }, job) => other.store(job, { name: "charge" }),
   "is suspended": ({ other }, job) => other.store(job, { kind: "sleep", name: "z", forMs: 1e6 }),
   "has restarted": ({ other }, job) => other.store(job, { kind: "restart", value: "2" }),
