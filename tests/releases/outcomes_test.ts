@@ -10,7 +10,11 @@ import { Program } from "./program.ts";
 import { readRecord } from "./records.ts";
 
 /** The upgrade notes list these. */
-const WITHDRAWN = ["json cluster level: obstacle"];
+const WITHDRAWN = [
+  "json cluster level: obstacle",
+  "json group set: settings.earlyDelivery",
+  "exit topic alter, ids are held: 1",
+];
 
 const runner = await Program.load();
 

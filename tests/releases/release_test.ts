@@ -5,6 +5,7 @@
 
 import { assertEquals, assertRejects, assertStringIncludes, assertThrows } from "@std/assert";
 import { join } from "@std/path";
+import { HIGHEST_LEVEL, SERVED_LEVEL } from "../../lib/base/levels.ts";
 import {
   binaryName,
   build,
@@ -67,7 +68,7 @@ onLinux.test("the documented commands verify and install a released binary", asy
   const shell = harness.startCommand("bash", "-ec", `cd '${folder}'\n${commands}`);
   assertEquals(await shell.status(), 0, shell.text("stderr"));
   assertStringIncludes(shell.text("stdout"), `${NAME}: OK`);
-  assertStringIncludes(shell.text("stdout"), "levels 1 to ");
+  assertStringIncludes(shell.text("stdout"), `levels ${SERVED_LEVEL} to ${HIGHEST_LEVEL}`);
 });
 
 processes.test("nothing is built for a tag of another version, or for an unknown target", async (harness) => {

@@ -27,6 +27,15 @@ function callbackLines(program: string): string[] {
     .map((name) => `given<never[]>().map(given<${name}>());`);
 }
 
+/** The upgrade notes list these properties. */
+const WITHDRAWN = ["earlyDelivery"];
+
+/** Removes a property from the objects of a program, and drops the lines about its type. */
+function withoutProperty(lines: readonly string[], name: string): string[] {
+  const member = new RegExp(`"${name}"\\??: \\w+[;,]?`, "g");
+  return lines.filter((line) => !line.includes(`_${name}`)).map((line) => line.replace(member, ""));
+}
+
 /** Returns the compiler's errors. Each quotes a line of the program, which names the changed type. */
 async function compile(sources: string): Promise<string> {
   const cwd = temporaryDirectory();
@@ -42,7 +51,7 @@ async function compile(sources: string): Promise<string> {
     join(cwd, "deno.json"),
     JSON.stringify({ imports, compilerOptions: options }),
   );
-  const recorded = readRecord("types");
+  const recorded = WITHDRAWN.reduce(withoutProperty, readRecord("types"));
   const lines = [...recorded, ...callbackLines(recorded.join("\n"))];
   Deno.writeTextFileSync(join(cwd, "program.ts"), lines.join("\n"));
   const command = [Deno.execPath(), "check", "--quiet", "program.ts"];

@@ -85,7 +85,7 @@ export function setGroup(
       { ...options, ...await featureOptionsOf(flags, client.jobs(group)) },
       { onWarning: (warning) => printError(output.terminal, `warning: ${warning}`) },
     );
-    const { topics, settings, overrides, isPaused } = await client.jobs(group).describe();
+    const { topics, settings, overrides = [], isPaused } = await client.jobs(group).describe();
     const source = topics.length === 0 ? "has no topics yet" : `consumes ${topics.join(", ")}`;
     const title = `${created ? "created" : "changed"} ${groupLabel(group, topics, "work group")}` +
       (queueKindOf(group, topics) === "queue" ? "" : `, which ${source}`);

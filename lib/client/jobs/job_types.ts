@@ -327,7 +327,7 @@ export interface JobGroupDescription extends Omit<JobGroupSummary, "workers"> {
   /** The settings and limits. */
   readonly settings: JobGroupSettings;
   /** The settings that differ from what the workers' code declares, because an operator has set them. */
-  readonly overrides: readonly SettingOverride[];
+  readonly overrides?: readonly SettingOverride[];
   /** The connected workers. */
   readonly workers: readonly JobWorker[];
 }

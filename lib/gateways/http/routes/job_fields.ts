@@ -47,7 +47,7 @@ export function countFields(counts: JobCounts): ValueOf<typeof jobCounts> {
 }
 
 export function groupFields(description: JobGroupDescription): ValuesOf<typeof groupDetails> {
-  const { group, topics, isPaused, counts, settings, overrides, workers } = description;
+  const { group, topics, isPaused, counts, settings, overrides = [], workers } = description;
   const { rate, perKey = null, debounce = null, history = null } = settings;
   return {
     group,
