@@ -8,7 +8,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from processes import PATIENCE, eventually
+from processes import PATIENCE
 from releases import add_without_version, mismatch_of
 
 import trilog
@@ -240,17 +240,40 @@ def test_a_job_goes_on_if_its_failures_cursor_has_a_row_of_release_0_8_0(retried
     assert calls == ["mail"]
 
 
+def nested(job, step):
+    def outer(_):
+        step("inner")
+        raise trilog.PermanentError("a bug")
+
+    job.step("outer", outer)
+
+
 @pytest.mark.parametrize(
-    "second", [lambda job, step: step("ship"), lambda job, step: job.wait_for("paid")]
+    ("first", "second"),
+    [
+        (catch_all, lambda job, step: step("ship")),
+        (catch_all, lambda job, step: job.wait_for("paid")),
+        (catch_all, lambda job, step: job.send("shipments", 1)),
+        (nested, nested),
+    ],
 )
-def test_a_worker_names_a_job_that_goes_on_after_compensating_outside_steps(
-    retried, second, caplog
-):
-    retried(catch_all, second)
-    eventually(lambda: "has gone on without calling 'refund'" in caplog.text)
+def test_a_job_is_held_until_its_newest_step_is_called(retried, first, second, monkeypatch):
+    monkeypatch.setattr(uncalled_steps, "PATIENCE", 0.01)
+    job, calls = retried(first, second)
+    mismatch = mismatch_of(job)
+    assert mismatch["held"] and re.search("newest step is '(refund|inner)'", mismatch["reason"])
+    assert calls == []
 
 
-def test_a_return_before_the_first_step_causes_no_warning(retried, caplog):
-    job, _ = retried(catch_all, lambda job, step: "unsubscribed")
+@pytest.mark.parametrize(
+    ("first", "second", "expected"),
+    [
+        (catch_all, lambda job, step: "unsubscribed", []),
+        (catch_all, lambda job, step: step("mail" if job.waive("refund") else "ship"), ["mail"]),
+        (nested, lambda job, step: (step("inner"), step("mail")), ["mail"]),
+    ],
+)
+def test_a_job_goes_on_once_its_newest_step_is_called_or_waived(retried, first, second, expected):
+    job, calls = retried(first, second)
     job.result(PATIENCE)
-    assert "has gone on without calling" not in caplog.text
+    assert calls == expected

@@ -71,7 +71,8 @@ export class CursorCalls {
     const cursor = this.claim("read cursor", name);
     if (cursor === undefined) return undefined;
     state.host.job.ownLog.recordStoredCursor();
-    state.uncalled.noteCursorRead();
+    // A stored cursor lets an unchanged handler resume behind any step.
+    state.uncalled.excuseAll();
     if (state.names.lastReplayed?.position !== cursor.position - 1) this.readBeforeStep.add(name);
     return cursor.value;
   }

@@ -43,7 +43,9 @@ export class RunEnding {
 
   noteReturn(output: unknown): void {
     const { state } = this;
-    if (!state.names.hasCalls) state.uncalled.noteReturnBeforeSteps();
+    // Such a handler has found that its job is not needed, or has done its work without steps.
+    const hasNoEffect = !state.names.hasCalls && state.scopes.attempt.messages.length === 0;
+    if (hasNoEffect) state.uncalled.excuseAll();
     this.endRun({ output }, state.requested === null && state.host.job.endReason === null);
   }
 
@@ -92,7 +94,6 @@ export class RunEnding {
     if (state.scopes.attempt.messages.length > 0) await state.prepare(state.scopes.attempt);
     if (state.host.job.endReason !== null) return ending.output;
     state.scopes.complete();
-    state.warnIfPathChanged();
     for (const predicate of state.failed.warnings) state.warn(predicate);
     return ending.output;
   }

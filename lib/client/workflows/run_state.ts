@@ -160,11 +160,6 @@ export class RunState {
     return this.uncalled.hold(endOfReplay, () => void this.reactToFailures()).then(call);
   }
 
-  /** Is called when a job is done or suspended. A compensation is usually its newest step. */
-  warnIfPathChanged(): void {
-    if (this.uncalled.last !== null) this.advice.skippedStep(this.uncalled.last);
-  }
-
   /** Starts something that must be stored before the job is suspended or its attempt ends. */
   start<Value>(name: string, task: Task, run: () => Promise<Value>): Promise<Value> {
     if (this.sentWait !== null) return this.startAfterWait(name, task, run);

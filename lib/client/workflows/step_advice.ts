@@ -111,16 +111,6 @@ export class StepAdvice {
     );
   }
 
-  /** Every such job warns, because the line is how an operator finds it. */
-  skippedStep(step: string): void {
-    this.host.warn(
-      `Job ${this.host.job.address} has gone on without calling ${visible(step)}, the last ` +
-        "step or wait that an earlier run had stored. If that step undid earlier work (a " +
-        "compensation), the job may now have continued that work, so check its effects. In your " +
-        "handler, compensate only when you catch a StepError",
-    );
-  }
-
   endedWithStoredFailure(step: string): void {
     this.host.warn(
       `Job ${this.host.job.address} has failed with the stored error of step ${visible(step)}, ` +

@@ -1,7 +1,8 @@
 /**
  * This module holds the new calls of a run back until its handler has called what the job has stored.
- * A job with a version requires every step and wait, and a job of version 0 only its waits and the
- * steps that have failed. "Versions" and "Jobs of version 0" in DESIGN.md give the reasons.
+ * A job with a version requires every step and wait, and a job of version 0 only its waits, the
+ * steps that have failed, and its newest entry. "Versions" and "Jobs of version 0" in DESIGN.md give
+ * the reasons.
  */
 
 import { visible } from "../../base/text/visible.ts";
@@ -21,8 +22,6 @@ export function isEntryOfHandler({ name, kind }: Pick<DeliveredStep, "name" | "k
 export class UncalledSteps {
   /** The entries that the handler must call, and has neither called nor waived. */
   private readonly required = new Map<string, DeliveredStep>();
-  /** The newest stored step or wait of a job without a version, or null once this run has called it. */
-  last: string | null = null;
   private readonly version: number;
   /** A wait that the handler has called, but without accepting the signal that has ended it. */
   private unaccepted: { readonly wait: string; readonly signal: string } | null = null;
@@ -36,11 +35,10 @@ export class UncalledSteps {
     const { version, openWaits } = host.versioned;
     this.version = version;
     const entries: DeliveredStep[] = [...steps.filter(isEntryOfHandler), ...openWaits];
-    const required = entries.filter(({ kind, error }) => version > 0 || kind !== "step" || error);
+    const required = entries.filter(({ kind, error }, at) =>
+      version > 0 || kind !== "step" || error || at === entries.length - 1
+    );
     for (const entry of required) this.required.set(entry.name, entry);
-    if (this.version === 0) {
-      this.last = steps.findLast(({ kind }) => kind !== "cursor")?.name ?? null;
-    }
   }
 
   get hasRequired(): boolean {
@@ -83,7 +81,6 @@ export class UncalledSteps {
   }
 
   noteCall(name: string): void {
-    if (name === this.last) this.last = null;
     if (this.isRefused || !this.required.delete(name) || this.hasRequired) return;
     this.stop();
     if (this.regainSlot === null) this.releaseCalls();
@@ -102,19 +99,8 @@ export class UncalledSteps {
     return true;
   }
 
-  /** A stored cursor lets an unchanged handler without a version resume behind any step. */
-  noteCursorRead(): void {
-    this.last = null;
-    this.excuseAll();
-  }
-
-  /** Such a handler has found that its job is not needed, or has done its work without steps. */
-  noteReturnBeforeSteps(): void {
-    if (![...this.required.values()].some(({ error }) => error)) this.last = null;
-    this.excuseAll();
-  }
-
-  private excuseAll(): void {
+  /** Lets a job of version 0 go on without its record. A job with a version is never excused. */
+  excuseAll(): void {
     if (this.version > 0) return;
     for (const name of this.required.keys()) this.noteCall(name);
   }
@@ -132,7 +118,7 @@ export class UncalledSteps {
   /** Names the first required entry, and the remedy. */
   get reason(): string {
     const { version, unaccepted } = this;
-    const { name, kind } = this.first;
+    const { name, kind, error } = this.first;
     const waive = `job.waive(${JSON.stringify(name)})`;
     if (version === 0 && kind !== "step") {
       return `it began without a version and has reached wait ${visible(name)}, which this ` +
@@ -141,6 +127,15 @@ export class UncalledSteps {
         "jobs: branch on job.waive(NAME), which returns whether the job has stored the " +
         `compensating step NAME. Call ${waive} only if the wait was removed, or if the new step ` +
         "may safely run";
+    }
+    if (version === 0 && !error) {
+      return `it began without a version, and its newest step is ${visible(name)}, which this ` +
+        "handler has not called before doing something new. If an earlier run has caught a " +
+        "failure and compensated for it, skip the failed work in such jobs: branch on " +
+        `${waive}, which returns whether the job has stored that step. If the step was ` +
+        `removed, call ${waive} in its place. If it is nested in a step that has not finished, ` +
+        "make the outer step a plain function. If it was renamed or moved, keep the old code for " +
+        "jobs whose job.version is 0";
     }
     if (version === 0) {
       return `it may have compensated for the failure of step ${visible(name)} in an earlier ` +

@@ -143,10 +143,12 @@ function defer(owner: SharePartition, offset: number, jobCount: number, round: R
 
 /** Returns what a worker lacks to run a job, or null if it may get the job. */
 function unmetNeedOf(worker: Abilities, record: JobRecord | undefined): Need | null {
-  const { highestVersion } = lifetimeOf(record);
+  const { highestVersion, mismatch } = lifetimeOf(record);
   // A version without a step shows that the first step has started, and may have had its effect.
   if (!worker.knowsSteps && (hasBegun(record) || highestVersion > 0)) return "steps";
   if (worker.version < highestVersion) return highestVersion;
+  // A hold stores no version, and a worker without one would do what the hold has prevented.
+  if (worker.version === 0 && mismatch?.isHeld) return 1;
   if (!worker.knowsFailures && hasStoredFailure(record)) return "failures";
   return !worker.knowsLargeValues && hasLargeValues(record) ? "large_values" : null;
 }

@@ -39,10 +39,16 @@ class RecordMatch:
         self.restarts: int = versioned.get("restarts", 0)
         #: The kinds of the waits that earlier runs have left open, by their names.
         self.open_waits = {one["name"]: one["kind"] for one in versioned.get("open_waits", ())}
+        entries = [one for one in job.get("steps", ()) if is_entry_of_handler(one)]
+        self._failed = {one["name"] for one in entries if one.get("error")}
+        kinds = {one["name"]: one["kind"] for one in entries} | self.open_waits
+        newest = next(reversed(kinds), None)
         #: The kinds of the required entries that the handler has neither called nor waived.
         self.required = {
-            one["name"]: one["kind"] for one in job.get("steps", ()) if self._is_required(one)
-        } | self.open_waits
+            name: kind
+            for name, kind in kinds.items()
+            if self.version or kind != "step" or name in self._failed or name == newest
+        }
         #: The same entries if the job has a version, because only then does its death need them.
         self.uncalled = self.required if self.version else {}
         #: Why the run was ended when its handler went on without calling an entry.
@@ -51,14 +57,9 @@ class RecordMatch:
         self.on_timeout: Callable[[], object] = bool
         self.has_valid_input = False
 
-    def _is_required(self, entry: Fields) -> bool:
-        """A job of version 0 may have nested steps, which a replay never calls."""
-        has_value = entry["kind"] == "step" and not entry.get("error")
-        return is_entry_of_handler(entry) and (self.version > 0 or not has_value)
-
     def reason_of(self, name: str, kind: str) -> str:
         if not self.version:
-            return _reason_without_version(name, kind)
+            return _reason_without_version(name, kind, has_failed=name in self._failed)
         return (
             f"it began with version {self.version} and has stored "
             f"{'step' if kind == 'step' else 'wait'} {name!r}, which this handler has not called "
@@ -91,7 +92,17 @@ class RecordMatch:
         )
 
 
-def _reason_without_version(name: str, kind: str) -> str:
+def _reason_without_version(name: str, kind: str, *, has_failed: bool) -> str:
+    if kind == "step" and not has_failed:
+        return (
+            f"it began without a version, and its newest step is {name!r}, which this handler has "
+            "not called before doing something new. If an earlier run has caught a failure and "
+            "compensated for it, skip the failed work in such jobs: branch on "
+            f"job.waive({name!r}), which returns whether the job has stored that step. If the "
+            f"step was removed, call job.waive({name!r}) in its place. If it is nested in a step "
+            "that has not finished, make the outer step a plain function. If it was renamed or "
+            "moved, keep the old code for jobs whose job.version is 0"
+        )
     if kind == "step":
         return (
             f"it may have compensated for the failure of step {name!r} in an earlier run, but "

@@ -310,6 +310,9 @@ class Interpreter:
         if name == self._removed:
             return [name]
         self._has_called_step = True
+        if part["hasInnerStep"]:
+            # Otherwise a job that is interrupted between the inner and the outer step is held.
+            job.waive(f"{name} inner")
 
         async def work(step):
             await self._pause(part["ms"])

@@ -4,6 +4,7 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { createCoordinatorTopicMethod } from "../../../lib/protocol/mod.ts";
 import { smallScenario } from "../jobs/results/scenario.ts";
 import { storeEntries, storeSettings } from "./earlier_release.ts";
+import { RawWorker } from "./raw_worker.ts";
 
 const QUIET = { onError() {}, concurrency: 20 };
 const WORKFLOW = { steps: true, workflow: true, timeoutMs: 3_600_000 };
@@ -48,9 +49,14 @@ const OF_VERSION_0 = [
     effects: "",
   },
   {
-    entries: [step("first")],
-    handler: (_, run) => run("outer", () => run("first").then(() => run("second"))),
-    effects: "outer second",
+    entries: [step("inner"), step("outer")],
+    handler: (_, run) => run("outer", () => run("inner")).then(() => run("mail")),
+    effects: "mail",
+  },
+  {
+    entries: [step("fast")],
+    handler: (_, run) => Promise.all([run("slow"), run("fast")]),
+    effects: "slow",
   },
   {
     entries: [step("row 0"), POLL, cursor("row", 1)],
@@ -123,29 +129,78 @@ for (const [name, kind] of Object.entries(KINDS)) {
 
 const WITH_STEPS = KINDS["a plain queue with steps"];
 
-for (const [state, entry, wait] of [["open", GO, go], ["ended", POLL, poll]]) {
-  Deno.test(`a job with an unstored failure before an ${state} wait is held, until a branch skips that step`, () =>
+const REFUNDED = [step("charge"), step("refund")];
+const refundedOrder = (wait, after = []) => ({
+  record: [...REFUNDED, ...after],
+  handler: order(wait),
+  advice: /branch on job\.waive/,
+  mended: order(wait, (job) => job.waive("refund")),
+});
+const nested = (_, run) => run("outer", () => run("first").then(() => run("second")));
+const NESTED = { record: [step("first")], handler: nested };
+
+/** Each has a handler that does not match the record, and one that follows the advice of the error. */
+const HELD = {
+  "an unstored failure before an open wait": refundedOrder(go, [GO]),
+  "an unstored failure before an ended wait": refundedOrder(poll, [POLL]),
+  "an unstored failure before its newest step": refundedOrder(() => {}),
+  "an unstored failure of a handler that only sends a message": {
+    ...refundedOrder(() => {}),
+    handler: (job) => job.send("q", 1),
+    mended: (job) => job.waive("refund") || job.send("q", 1),
+  },
+  "a removed last step": {
+    record: [step("charge"), step("removed")],
+    handler: (_, run) => run("charge").then(() => run("ship")),
+    advice: /removed, call job\.waive\("removed"\)/,
+    mended: (job, run) => run("charge").then(() => job.waive("removed") && run("ship")),
+    effects: ["ship"],
+  },
+  "a nested step of an unfinished step": {
+    ...NESTED,
+    advice: /make the outer step a plain function/,
+    mended: (_, run) => run("first").then(() => run("second")),
+    effects: ["second"],
+  },
+  "a nested step that its handler keeps": {
+    ...NESTED,
+    advice: /job\.waive\("first"\)/,
+    mended: (job, run) => job.waive("first") && nested(job, run),
+    effects: ["outer", "second"],
+  },
+};
+
+for (const [cause, { record, advice, mended, ...one }] of Object.entries(HELD)) {
+  Deno.test(`a job with ${cause} is held, until its handler follows the advice`, () =>
     smallScenario(async (world) => {
-      const record = [step("charge"), step("refund"), entry];
       const { queue, jobs: [job] } = await stored(world.client, "q", WITH_STEPS, [record]);
       const effects = [];
-      let handler = order(wait);
+      let { handler } = one;
       const worker = queue.process((job) => handler(job, runner(job, effects)), QUIET);
       await job.signal("go");
       await world.wait(140_000);
       const { obstacle } = await queue.get("q/0/0");
-      assertEquals([obstacle.kind, (await queue.counts()).failedAttempts, effects], [
-        "held",
-        0,
-        [],
-      ]);
-      assertMatch(obstacle.reason, /branch on job\.waive/);
-      handler = order(wait, (job) => job.waive("refund"));
+      const { failedAttempts } = await queue.counts();
+      assertEquals([obstacle.kind, failedAttempts, effects], ["held", 0, []]);
+      assertMatch(obstacle.reason, advice);
+      handler = mended;
       await job.result({ timeoutMs: 100_000 });
-      assertEquals(effects, []);
+      assertEquals(effects, one.effects ?? []);
       await worker.stop();
     }));
 }
+
+Deno.test("a held job goes to no worker without a version", () =>
+  smallScenario(async ({ client, wait }) => {
+    const { queue } = await stored(client, "q", WITH_STEPS, [REFUNDED]);
+    const worker = queue.process((job) => order(go)(job, runner(job, [])), QUIET);
+    await wait(10_000);
+    await worker.stop();
+    await queue.add(1);
+    assertEquals(await queue.retry({ state: "delayed" }), 1);
+    assertEquals((await new RawWorker(client, "q").take()).offset, 1);
+    assertEquals((await new RawWorker(client, "q", { version: 1 }).take()).offset, 0);
+  }));
 
 Deno.test("a new failure of a begun job is retried and stored, and does not run again after a wait", () =>
   smallScenario(async ({ client }) => {

@@ -150,13 +150,12 @@ Deno.test("an unchanged handler whose cursor has passed its failed step goes on"
     assertEquals(outcome, { ends: ["done"], calls: [["mail"]] });
   }));
 
-Deno.test("a handler may return before its first step, which warns only after a failure", () =>
+Deno.test("a handler may return before its first step", () =>
   smallScenario(async (world) => {
     const waiting = (job, step) => step("mail").then(() => job.waitFor("paid"));
     const unneeded = () => "unsubscribed";
     const { ends } = await retried(world, [[saga(), unneeded], [waiting, unneeded]]);
     assertEquals(ends, ["done", "done"]);
-    assertEquals(warningsOf(world, "has gone on without calling").length, 1);
   }));
 
 Deno.test("a job whose failures cursor has a row of an unknown kind goes on", () =>
@@ -167,19 +166,16 @@ Deno.test("a job whose failures cursor has a row of an unknown kind goes on", ()
     assertEquals(await retried(world, [[first, second]]), { ends: ["done"], calls: [["mail"]] });
   }));
 
-Deno.test("a worker names the jobs that go on after compensating for an error outside steps", () =>
+Deno.test("a job is held after it has compensated for an error outside steps", () =>
   smallScenario(async (world) => {
     const catchAll = saga({ body: () => fail(new TypeError("unknown tax rate")) });
     const waiting = (job, step) => rolledBack(job, step).then(() => job.sleep("pause", 100));
     const nested = (_, step) => step("outer", () => step("inner"));
-    await retried(world, [
+    const { ends: [shipping, sleeping, unchanged], calls } = await retried(world, [
       [catchAll, rolledBack],
       [catchAll, waiting],
       [(job, step) => nested(job, step).then(bug), nested],
     ]);
-    const warnings = warningsOf(world, "has gone on without calling");
-    assertEquals(
-      warnings.map((line) => /calling ("\w+")/.exec(line)[1]),
-      Array(2).fill('"refund"'),
-    );
+    for (const end of [shipping, sleeping]) assertMatch(end, /held.* newest step is "refund"/);
+    assertEquals([unchanged, calls.flat()], ["done", []]);
   }));

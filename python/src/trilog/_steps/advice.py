@@ -19,15 +19,6 @@ class Advice:
     def _warn(self, predicate: str) -> None:
         log.warning("Job %s %s", self._job["address"], predicate)
 
-    def skipped_step(self, step: str) -> None:
-        """Every such job warns, because the line is how an operator finds it."""
-        self._warn(
-            f"has gone on without calling {step!r}, the last step or wait that an earlier run had "
-            "stored. If that step undid earlier work (a compensation), the job may now have "
-            "continued that work, so check its effects. In your handler, compensate only when you "
-            "catch a StepError"
-        )
-
     def ended_with_stored_failure(self, step: str) -> None:
         self._warn(
             f"has failed with the stored error of step {step!r}, which no retry repeats, so "

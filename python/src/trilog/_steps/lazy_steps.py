@@ -51,8 +51,10 @@ class LazySteps:
         self.get().warn_about_slow_step()
 
     def note_return(self) -> None:
-        if (steps := self.created) is not None and not steps.names.called:
-            steps.uncalled.note_return_before_steps()
+        """A handler without calls has found its job unneeded, or has worked without steps."""
+        steps = self.created
+        if steps is not None and not steps.names.called and not steps.scopes.attempt.messages:
+            steps.uncalled.excuse_all()
 
     def end_if_unused(self) -> bool:
         """Follows the handler's return. Middleware or a thread that calls later finds it over."""

@@ -237,8 +237,6 @@ class Steps:
     def _prevailing(self, error: BaseException | None, *, is_stopped: bool) -> BaseException | None:
         workflow = self.workflow
         ending, workflow.ending, workflow.may_raise = workflow.ending, None, False
-        if error is None and ending is None and self._mistake is None:
-            self.warn_if_path_changed()
         if error is None and ending is None and (step := workflow.failed.to_repeat):
             reason = f"because its handler did not await that step: {step.verdict.cause}"
             self._warn(f"has completed although step {step.name!r} failed, {reason}")
@@ -392,11 +390,6 @@ class Steps:
     def needs_first_write(self) -> bool:
         return not self.version.is_stored or self._defaults is not None
 
-    def warn_if_path_changed(self) -> None:
-        """Is called when a job is done or suspended. A compensation is usually its newest step."""
-        if self.uncalled.last is not None and self._attempt.end_reason is None:
-            self._advice.skipped_step(self.uncalled.last)
-
     def go_on(self, name: str) -> None:
         """Is called before a new step, save or wait, which may compensate for a cancelled step."""
         if self.sets_failure_aside and self.may_go_on:
@@ -549,7 +542,8 @@ class Steps:
         cursor = self._claim_cursor("read cursor", name)
         if cursor is not None:
             self._attempt.log.record_stored_cursor()
-            self.uncalled.note_cursor_read()
+            # A stored cursor lets an unchanged handler resume behind any step.
+            self.uncalled.excuse_all()
             if self._step_replayed_before(cursor) is None:
                 self._read_before_step.add(name)
         return cursor

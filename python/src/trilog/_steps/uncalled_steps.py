@@ -1,8 +1,8 @@
 """Knows which stored steps a run has not called yet.
 
-A job with a version requires every step and wait. One of version 0 requires its waits and the steps
-that have failed. "Versions" and "Jobs of version 0" in the design of TypeScript's library give the
-reasons.
+A job with a version requires every step and wait. One of version 0 requires its waits, the steps
+that have failed, and its newest entry. "Versions" and "Jobs of version 0" in the design of
+TypeScript's library give the reasons.
 """
 
 from collections.abc import Callable, Iterable
@@ -34,11 +34,6 @@ class UncalledSteps:
         self.keeps_order = match.version > 0
         #: A wait that the handler has called, and the signal that has ended it but is not accepted.
         self._unaccepted: tuple[str, str] | None = None
-        #: The newest step or wait of a job without a version, or None once this run has called it.
-        self.last: str | None = None
-        if not match.version:
-            names = (step["name"] for step in reversed(delivered) if step["kind"] != "cursor")
-            self.last = next(names, None)
         #: Wakes the calls that are held back.
         self.on_called: Callable[[], object] = bool
 
@@ -60,18 +55,8 @@ class UncalledSteps:
             self._unaccepted = self._unaccepted or (wait, signal)
         return wait in self._required
 
-    def note_cursor_read(self) -> None:
-        """A stored cursor lets an unchanged handler without a version resume behind any step."""
-        self.last = None
-        self._excuse_version_0()
-
-    def note_return_before_steps(self) -> None:
-        """Such a handler has found that its job is not needed, or has worked without steps."""
-        if "step" not in self._required.copy().values():
-            self.last = None
-        self._excuse_version_0()
-
-    def _excuse_version_0(self) -> None:
+    def excuse_all(self) -> None:
+        """Lets a job of version 0 go on without its record. One with a version is never excused."""
         if not self._match.version:
             self._forget(list(self._required))
 
@@ -87,8 +72,6 @@ class UncalledSteps:
         count = len(self._required)
         for name in names:
             self._required.pop(name, None)
-            if name == self.last:
-                self.last = None
         if len(self._required) < count and (self.keeps_order or not self._required):
             self.on_called()
 

@@ -146,7 +146,6 @@ class WaitCalls:
         try:
             response = yield from self._steps.store("wait", wait.name, fields)
             if response["suspended"]:
-                self._steps.warn_if_path_changed()
                 self._attempt.end(None, {}, Suspended())
                 raise Suspended
         finally:

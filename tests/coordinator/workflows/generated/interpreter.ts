@@ -310,6 +310,8 @@ export class Interpreter {
     const name = part.id + round;
     if (name === this.removed) return Promise.resolve([name]);
     this.hasCalledStep = true;
+    // Otherwise a job that is interrupted between the inner and the outer step would be held.
+    if (part.hasInnerStep) job.waive(`${name} inner`);
     return job.step(name, async (step) => {
       if (this.hasInterrupted && this.interruption?.kind === "cancel") {
         this.reactions.push("started");

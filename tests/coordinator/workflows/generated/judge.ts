@@ -309,8 +309,7 @@ export function problemOf(
     if (reactions.includes("written")) return "the job goes on without its failed step";
     return state === "held" ? null : `the job is ${state} without its failed step`;
   }
-  const warning = warnings.find((line) => line.includes("has gone on without calling"));
-  if (warning !== undefined) return `an unchanged handler gets the warning: ${warning}`;
+  if (state === "held") return `an unchanged handler is held: ${error}`;
   if (state === "cancelled") return reactions.includes("started") ? "a step starts too late" : null;
   const failure = problemOfFailures(program, interruption, outcome);
   if (failure !== null) return failure;

@@ -40,14 +40,17 @@ class Run {
       .filter((name) => !this.calls.has(name) && !this.waived.has(name));
   }
 
-  /** The entries that forbid anything new. For a job of version 0, those are waits and failed steps. */
+  /**
+   * The entries that forbid anything new. For a job of version 0, those are waits, failed steps and
+   * the newest entry.
+   */
   get unmatched(): string[] {
     const { uncalled, entries, calls, waived } = this;
     if (this.version === 0) {
       const hasExcuse = entries.some(({ kind }) => kind === "cursor") && this.hasReadCursor;
-      const kept = entries.filter(({ kind, error }) => kind !== "step" || error !== null).map((
-        { name },
-      ) => name);
+      const kept = entries.filter(({ kind }) => kind !== "cursor")
+        .filter(({ kind, error }, at, all) => kind !== "step" || error || at === all.length - 1)
+        .map(({ name }) => name);
       return hasExcuse || calls.size === 0 ? [] : uncalled.filter((name) => kept.includes(name));
     }
     const unaccepted = entries.filter(({ name, signal }) =>
