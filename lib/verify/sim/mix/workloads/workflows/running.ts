@@ -190,7 +190,9 @@ export class RunningWorkflows implements RunningWorkload {
     const isCutOff = isFirst && (defect === "crash" || defect === "hang");
     const works = defect === "none" || defect === "dead" || (defect === "flaky" && !isFirst);
     if (!works && !isCutOff && effects.refund === undefined) {
-      throw withoutStack(new (defect === "permanent" ? PermanentError : Error)("no carrier"));
+      // After a `PermanentError`, only the record of the crash puts the shipment in doubt.
+      const isPermanent = defect === "permanent" || defect === "crash";
+      throw withoutStack(new (isPermanent ? PermanentError : Error)("no carrier"));
     }
     effects.isShipped = true;
     this.judgeEffects(order, effects);
