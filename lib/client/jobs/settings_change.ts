@@ -6,7 +6,9 @@
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import {
   declaredValuesOf,
+  DEFAULT_KEEP_RESULTS_MS,
   DEFAULT_TIMEOUT_MS,
+  isBrief,
   mapValues,
   NO_VALUES,
 } from "../../protocol/jobs/declared_settings.ts";
@@ -14,7 +16,7 @@ import { valuesOfUpdate, withValues } from "../../protocol/jobs/jobs.ts";
 import { differences } from "../../protocol/jobs/overrides.ts";
 import type { SettingOverride } from "../../protocol/jobs/setting_override.ts";
 import { queueKindOf } from "../../protocol/jobs/queue_terms.ts";
-import { type HistorySetting, MIN_HISTORY_RESULTS_MS } from "../../protocol/jobs/work_features.ts";
+import type { HistorySetting } from "../../protocol/jobs/work_features.ts";
 import { describeWorkMethod, type WorkDescription, type WorkSettings } from "../../protocol/mod.ts";
 import {
   callCoordinatorOf,
@@ -35,7 +37,6 @@ import type { JobGroupOptions } from "./job_types.ts";
 
 type RequestFields = Pick<Configuration, "ifMissing" | "defaultKeepResultsMs">;
 
-const DEFAULT_KEEP_RESULTS_MS = 3_600_000;
 /** The timeout allows for the creation of the coordinator partitions in a new cluster. */
 const CONFIGURE_TIMEOUT_MS = 15_000;
 
@@ -96,9 +97,7 @@ export function newQueueOptions(options: JobGroupOptions): JobGroupOptions {
 }
 
 function queueOptions(options: JobGroupOptions): JobGroupOptions {
-  // A history is copied from the results, so a queue that keeps them only briefly cannot have one.
-  const isBrief = (options.keepResultsMs ?? Infinity) < MIN_HISTORY_RESULTS_MS;
-  const { history = isBrief ? false : undefined } = options;
+  const { history = isBrief(options.keepResultsMs) ? false : undefined } = options;
   return { ...options, history, steps: true };
 }
 
@@ -206,7 +205,9 @@ export class SettingsChange {
     fields: RequestFields,
   ): Configuration {
     const { group } = this;
-    return { group, ...settingsRequestOf(group, options, settings?.history?.inputs), ...fields };
+    // The choice of inputs outlasts an operator's removal of the history.
+    const history = settings?.history ?? settings?.declared?.values.history?.value;
+    return { group, ...settingsRequestOf(group, options, history?.inputs), ...fields };
   }
 
   private send(request: Configuration, declaredHistory?: HistorySetting | null): Promise<void> {

@@ -10,9 +10,12 @@
 
 import type { Declaration, SettingName, SettingValues } from "./setting_values.ts";
 import { ATTEMPT_DEFAULTS, type WorkSettings } from "./work.ts";
+import { MIN_HISTORY_RESULTS_MS } from "./work_features.ts";
 
 /** The timeout of a new queue. */
 export const DEFAULT_TIMEOUT_MS = 3_600_000;
+/** How long a new queue keeps results. */
+export const DEFAULT_KEEP_RESULTS_MS = 3_600_000;
 
 export const NO_VALUES: SettingValues = {
   retries: null,
@@ -55,7 +58,11 @@ export function mergeDeclaration(
 ): { readonly changes: SettingValues; readonly declared: Declaration } {
   const stored = current.declared ?? firstDeclaration(current, given);
   const before = stored.values;
-  const defaults = isComplete ? defaultsOf(current, given, stored) : NO_VALUES;
+  // Results that are kept only briefly lose nothing by their default, and a rollback may need them.
+  const keepResultsMs = isBrief(current.keepResultsMs) ? DEFAULT_KEEP_RESULTS_MS : null;
+  const defaults = isComplete
+    ? { ...defaultsOf(current, given, stored), keepResultsMs }
+    : NO_VALUES;
   const values = mapValues((name) =>
     given[name] ?? (before[name] === null ? null : defaults[name] ?? before[name])
   );
@@ -137,11 +144,18 @@ function defaultsOf(
   };
 }
 
+/** A history is copied from the results, so a queue that keeps them only briefly cannot have one. */
+export function isBrief(keepResultsMs: number | null | undefined): boolean {
+  return (keepResultsMs ?? Infinity) < MIN_HISTORY_RESULTS_MS;
+}
+
 /** Returns the settings that must yield to a change, because the two cannot be combined. */
 function settingsInTheWay(current: WorkSettings, changes: SettingValues): SettingName[] {
   return [
     ...changes.perKey?.value ? ["ordered", "debounce"] as const : [],
     ...changes.ordered || changes.debounce?.value ? ["perKey"] as const : [],
     ...(changes.longestBackoffMs ?? Infinity) < current.backoffMs ? ["backoffMs"] as const : [],
+    ...changes.history?.value && isBrief(current.keepResultsMs) ? ["keepResultsMs"] as const : [],
+    ...isBrief(changes.keepResultsMs) ? ["history"] as const : [],
   ];
 }

@@ -151,9 +151,11 @@ Deno.test("a change of the code replaces the overrides that cannot be combined w
     [{ perKey }, { debounce }],
     [{ debounce, ordered: true }, { perKey }],
     [{ backoffMs: 9_000 }, { longestBackoffMs: 2_000 }],
+    [{ history: false, keepResultsMs: 0 }, { history: true }],
+    [{ history: true, keepResultsMs: 3_600_000 }, { keepResultsMs: 1_000 }, { keepResultsMs: 0 }],
   ];
-  for (const [at, [override, release]] of cases.entries()) {
-    await deploy(world, {}, `q${at}`);
+  for (const [at, [override, release, earlier = {}]] of cases.entries()) {
+    await deploy(world, earlier, `q${at}`);
     await world.settle(world.client.jobs(`q${at}`).configure(override));
     await deploy(world, release, `q${at}`);
     await deploy(world, release, `new-${at}`);
@@ -208,6 +210,30 @@ Deno.test("a queue that keeps no results has steps and no history, whoever has c
     const { steps, keepResultsMs, history } = await settingsOf(world, name);
     assertEquals([steps, keepResultsMs, history], [true, 0, null]);
   }
+});
+
+Deno.test("a release that keeps no results can be rolled back", async () => {
+  const world = await World.start(1, ONE_SERVER);
+  for (const [at, release] of [{}, { history: { inputs: false } }].entries()) {
+    for (const options of [release, { keepResultsMs: 0 }, release]) {
+      await deploy(world, options, `q${at}`);
+    }
+    const { keepResultsMs, history } = await settingsOf(world, `q${at}`);
+    assertEquals([keepResultsMs, history?.inputs], [3_600_000, release.history?.inputs]);
+    assertEquals(await overridesOf(world, `q${at}`), []);
+  }
+});
+
+Deno.test("a history that an operator has removed stays away, and returns without inputs", async () => {
+  const world = await World.start(1, ONE_SERVER);
+  const release = { history: { keepMs: 3_600_000 } };
+  await deploy(world, { history: { inputs: false } });
+  await deploy(world, release);
+  await world.settle(world.client.jobs("mail").configure({ history: false }));
+  await deploy(world, release);
+  assertEquals((await settingsOf(world)).history, null);
+  await deploy(world, { history: { keepMs: 7_200_000 } });
+  assertEquals((await settingsOf(world)).history.inputs, false);
 });
 
 Deno.test("a worker reports a number of partitions that its topic does not have", async () => {
@@ -284,7 +310,12 @@ Deno.test("a queue has the same defaults however it is created", async () => {
     assertEquals(await settingsOf(world, name), await settingsOf(world));
   }
   const { steps, timeoutMs, keepResultsMs, history } = await settingsOf(world);
-  assertEquals([steps, timeoutMs, keepResultsMs, history.inputs], [true, 3_600_000, 3_600_000, true]);
+  assertEquals([steps, timeoutMs, keepResultsMs, history.inputs], [
+    true,
+    3_600_000,
+    3_600_000,
+    true,
+  ]);
 });
 
 Deno.test("a queue that was stored without a timeout or a history gets steps, and neither", async () => {
