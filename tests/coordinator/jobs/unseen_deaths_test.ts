@@ -67,6 +67,24 @@ Deno.test("onDead is not called for a job that has been retried since, nor twice
     await worker.stop();
   }));
 
+for (const isClaimedFirst of [true, false]) {
+  Deno.test(`a stalled worker's late failure calls no second onDead (claimed first: ${isClaimedFirst})`, () =>
+    smallScenario(async ({ client, wait }) => {
+      const [queue, seen] = [client.queue("q", OPTIONS), []];
+      await queue.add({ n: 1 });
+      const stalled = new RawWorker(client, "q", { version: 1 });
+      const job = await stalled.take();
+      await wait(3 * LEASE_MS);
+      const workers = isClaimedFirst ? [observe(queue, seen)] : [];
+      await wait(30_000);
+      const { dead } = await stalled.report(job, { outcome: "retry" });
+      workers.push(observe(queue, seen));
+      await wait(30_000);
+      assertEquals([seen.length, dead?.length ?? 0], isClaimedFirst ? [1, 0] : [0, 1]);
+      await Promise.all(workers.map((worker) => worker.stop()));
+    }));
+}
+
 Deno.test("at level 9, a worker with onDead claims nothing and keeps working", () =>
   scenario(
     async ({ client, wait }) => {
