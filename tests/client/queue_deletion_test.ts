@@ -127,3 +127,16 @@ Deno.test("the group of a queue can be deleted only after its topic", () =>
     await client.deleteTopic("mail");
     assert(await deleteGroup());
   }));
+
+Deno.test("an event or a stream is not deleted as a queue, unlike a queue without a group", () =>
+  smallScenario(async ({ client }) => {
+    const byCommand = (name) => deleteQueue(client, name, () => {}, { isDeclared: false });
+    await client.event("orders").subscription("mail").create();
+    await client.createTopic("clicks");
+    await client.createTopic("mail", { untilDone: true });
+    await failure(byCommand("orders"), "invalid_argument", "it is an event");
+    await failure(deleteQueue(client, "orders", () => {}), "invalid_argument", "it is an event");
+    await failure(byCommand("clicks"), "invalid_argument", "`trilog topic delete clicks`");
+    assertEquals([await byCommand("mail"), await byCommand("mail")], [true, false]);
+    assert(await client.queue("clicks").delete());
+  }));

@@ -16,7 +16,8 @@ export function deleteQueueCommand(
         output.terminal,
         output.json ? JSON.stringify({ warning }) : `warning: ${warning}`,
       );
-    if (!await deleteQueue(client, nameOption("name", queue), warn)) throw noSuchQueue(queue);
+    const name = nameOption("name", queue);
+    if (!await deleteQueue(client, name, warn, { isDeclared: false })) throw noSuchQueue(queue);
     await printResult(output, { queue }, `deleted queue ${queue}`);
     return 0;
   });

@@ -8,7 +8,7 @@ import { isValidName } from "../../base/limits.ts";
 import { sentence } from "../../base/text/sentence.ts";
 import { argumentWord, flagWord } from "../../base/text/shell_words.ts";
 import { grantsAllow } from "../../protocol/grant_matching.ts";
-import { whoamiMethod } from "../../protocol/mod.ts";
+import { isEventTopic, isUntilDone, topicOptionsMethod, whoamiMethod } from "../../protocol/mod.ts";
 import { type ConfigurationAccess, ownHistoryTopics } from "../jobs/group_configuration.ts";
 import { deleteWork, isGroupGone } from "../jobs/work_group_deletion.ts";
 import { findWorkGroup, type FoundWorkGroup } from "../jobs/work_group_lookup.ts";
@@ -20,15 +20,18 @@ type Warn = (warning: string) => void;
 
 /**
  * Cancels the jobs of a queue, and deletes its topic, its history and its group, in this order.
- * Returns whether the queue existed.
+ * Returns whether the queue existed. Unless a program has declared the queue, a topic without a group
+ * counts as one only if it keeps its messages until they are done.
  */
 export async function deleteQueue(
   client: DeletionAccess,
   name: string,
   warn: Warn,
+  { isDeclared = true } = {},
 ): Promise<boolean> {
   const group = await findWorkGroup(client, name);
   if (group !== null) requireDeletable(group);
+  else await requireQueueTopic(client, name, isDeclared);
   // If the topic remained without its group, the finished jobs could run again.
   const admin = new TopicAdmin(client);
   const deleteTopic = () => admin.delete(name);
@@ -98,6 +101,23 @@ function requireDeletable({ name, topics, workers }: FoundWorkGroup): void {
   if (workers.length === 0) return;
   const reason = "stop its workers first. A dead worker counts as running until its lease expires";
   throw new TrilogError("group_not_empty", `Cannot delete queue ${name}: ${reason}`);
+}
+
+/** A queue has no group before its first worker, but neither has an event or a stream of this name. */
+async function requireQueueTopic(
+  client: DeletionAccess,
+  name: string,
+  isDeclared: boolean,
+): Promise<void> {
+  const request = { consistency: "linearizable" } as const;
+  const { topics } = await client.managers.request(topicOptionsMethod, request, ADMIN_TIMEOUT_MS);
+  const options = topics.find(({ topic }) => topic === name)?.options ?? [];
+  const isEvent = isEventTopic(options);
+  if (!isEvent && (isDeclared || isUntilDone(options))) return;
+  if (!isEvent && await new TopicAdmin(client).findAll([name]) === null) return;
+  const reason = `it is ${isEvent ? "an event" : "a topic"}, and not a queue. To delete it with ` +
+    `all its messages, run \`trilog topic delete ${argumentWord(name)}\``;
+  throw new TrilogError("invalid_argument", `Cannot delete queue ${name}: ${reason}`);
 }
 
 /** It rejects if the managers have no majority, without which no topic can be deleted either. */
