@@ -142,7 +142,8 @@ async def after_query(call, *arguments):
 
 
 async def async_catching(job, step):
-    await asyncio.gather(step("mail"), after_query(step, "check"), return_exceptions=True)
+    refunding = after_query(async_refunding, job, step)
+    await asyncio.gather(step("mail"), refunding, return_exceptions=True)
 
 
 async def timing_out(job, step):

@@ -65,7 +65,7 @@ export const PARTS: readonly Part[] = [
   {
     name: "old-releases",
     tests:
-      /^releases\/(stored|stored_levels|upgrade|unfinished_jobs|transactions_upgrade|outcomes|stranded|stopped_clusters|older_programs)_test/,
+      /^releases\/(stored|stored_levels|stored_queues|upgrade|unfinished_jobs|transactions_upgrade|outcomes|stranded|stopped_clusters|older_programs)_test/,
     unrelated: allBut(),
   },
   { name: "cluster-life", tests: /^(e2e|integration)\/cluster_life\//, unrelated: allBut() },

@@ -98,7 +98,7 @@ const CASES = [
 for (const { level, serverFlags, backupFlags } of CASES) {
   Deno.test({
     name:
-      `a backup of level ${level} restores into the previous release, whose own backup is complete`,
+      `a backup of level ${level} restores into the previous release, whose own backup is the same`,
     ignore: !hasSources(PREVIOUS_COMMIT),
     async fn() {
       const directory = temporaryDirectory();
@@ -110,11 +110,10 @@ for (const { level, serverFlags, backupFlags } of CASES) {
           runOk(harness, build, "cluster", ...words, "--bootstrap", address);
         assert((await cluster(present, "level")).startsWith(`level ${level};`));
         await fill(await connect(harness, address));
-        const [lowered, whole, older] = ["a", "b", "c"].map((name) => harness.temporaryPath(name));
+        const [lowered, older] = ["a", "b"].map((name) => harness.temporaryPath(name));
         await cluster(present, "backup", lowered, "--with-data", ...backupFlags);
-        await cluster(present, "backup", whole, "--with-data");
         await cluster(previous, "backup", older, "--with-data");
-        assertEquals(contentOf(older), contentOf(whole));
+        assertEquals(contentOf(older), contentOf(lowered));
         await assertRestoresInto(harness, previous, lowered);
       }, present);
     },
