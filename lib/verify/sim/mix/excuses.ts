@@ -32,8 +32,8 @@ export const REQUESTED_EFFECTS = {
     sentence: "remembers no ids, so it accepts each of them once more",
   },
   deleted_group: {
-    page: "jobs/managing.md",
-    sentence: "Deleting a group deletes its settings, its results and the states of its jobs",
+    page: "reference/commands/send-and-read-messages.md",
+    sentence: "is created later, it inherits nothing from the deleted group",
   },
   reset: {
     page: "jobs/managing.md",

@@ -33,6 +33,7 @@ async function addAroundGrowth(field: "id" | "key") {
     return world.settle(Promise.all(NAMES.map((name) => queue.add(name, { [field]: name }))));
   };
   await addAll(world);
+  await world.settle(world.client.alterTopic("q", { holdIds: false }));
   await world.settle(world.client.alterTopic("q", { partitions: 2 }));
   await world.cluster.run(2_000);
   const program = world.newProgram();

@@ -92,7 +92,12 @@ export class StepAudit {
       .filter((job) => job.address === null ? children.has(job.name) : job.address === address);
     const wasAdded = ({ workflow }: JobLife) =>
       this.world.clocks.dateAt(workflow.call.startMs) <= ended_at_ms;
-    return (jobs.length > 1 ? jobs.findLast(wasAdded) : jobs[0])?.name;
+    // A deletion cancels jobs that no program has seen, whose addresses then name later ones.
+    const followsDeletion = ({ plan, workflow }: JobLife) =>
+      this.world.history.possibleCalls(["delete_queue"], plan.queue, 0, workflow.call.startMs)
+        .length > 0;
+    const isAmbiguous = jobs.length > 1 || jobs.some(followsDeletion);
+    return (isAmbiguous ? jobs.findLast(wasAdded) : jobs[0])?.name;
   }
 
   /** Only its parent knows the address of a child that has never run, and whose message is gone. */
