@@ -659,10 +659,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Jobs of queue {{ $labels.group }} wait for a newer worker"
+          summary: "Jobs of queue {{ $labels.group }} wait for a worker that can replay their steps"
           description: >-
-            A job with a stored failure or large values goes only to a worker that supports them.
-            Start a worker with the library of version 0.10.0 or later.
+            A job that has begun its steps goes only to a worker that supports them, which `trilog
+            work` and Kafka's consumers do not. Start a worker with one of trilog's libraries.
 
       - alert: TrilogJobsAreHeld
         expr: |
