@@ -97,6 +97,10 @@ Deno.test("the client and the commands for jobs name a group or a topic with a p
     "lib/client/jobs/group_configuration.ts: Cannot change the retention",
     "lib/client/jobs/job_changes.ts: Group mail has not finished",
     "lib/client/logs/log_writer.ts",
+    // These distinguish a queue from its group.
+    "lib/client/queues/queue_deletion.ts: Cannot delete group",
+    "lib/client/queues/queue_deletion.ts: its work group reads",
+    "lib/client/queues/worker_groups.ts",
     "lib/client/queues/queue_setup.ts: its work group reads",
     "lib/client/rerun/bulk_rerun.ts",
     "lib/client/workers/job_processor.ts: it is a setting of the group",

@@ -4,14 +4,16 @@
  */
 
 import { shortUtf8 } from "../../base/encoding/bytes.ts";
-import { toTrilogError, type TrilogError } from "../../base/errors.ts";
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { retriesExhaustedError } from "../../base/async/retry.ts";
 import { FIRST_SINGLE_BATCH_PRODUCER_ID } from "../../protocol/batch/batch_header.ts";
-import { BatchBuilder, checkMessage } from "../../protocol/batch/batch_writer.ts";
+import { BatchBuilder } from "../../protocol/batch/batch_writer.ts";
 import { partitionOfKey } from "../../protocol/batch/murmur2.ts";
-import { isLargeMessage, sizeLimitsOf } from "../../protocol/batch/size_limits.ts";
+import { isLargeMessage, sizeLimitsOf, whyTooLarge } from "../../protocol/batch/size_limits.ts";
 import { MAX_UNIQUE_MESSAGES, produceMethod } from "../../protocol/mod.ts";
+import { sentence } from "../../base/text/sentence.ts";
+import { howToRaiseLimit } from "../../protocol/topics/message_limit.ts";
 import { refusalAfterLostAttempt } from "../connection/unknown_outcomes.ts";
 import { type EncodedJob, type EnqueueAccess, topicForDelay } from "./enqueue.ts";
 import {
@@ -48,8 +50,16 @@ export function isLargeJob({ message }: EncodedJob): boolean {
 }
 
 /** Throws `message_too_large` if a job exceeds a topic's `maxMessageBytes`. */
-export function checkJobSize({ message }: EncodedJob, maxMessageBytes: number): void {
-  checkMessage(message.value, message.sizeBytes, sizeLimitsOf(maxMessageBytes));
+export function checkJobSize(
+  { message }: EncodedJob,
+  topic: string,
+  maxMessageBytes: number,
+): void {
+  const max = sizeLimitsOf(maxMessageBytes);
+  const reason = whyTooLarge(message.value?.length ?? 0, message.sizeBytes, max);
+  if (reason === null) return;
+  const text = sentence`Cannot send message: ${reason}; ${howToRaiseLimit(topic)}`;
+  throw new TrilogError("message_too_large", text);
 }
 
 /**

@@ -136,7 +136,7 @@ async function checkSizes(
   const [details] = await new TopicAdmin(client).list([topic]);
   if (details === undefined) return;
   for (const [index, job] of jobs.entries()) {
-    namingIndex(index, () => checkJobSize(job, details.maxMessageBytes));
+    namingIndex(index, () => checkJobSize(job, topic, details.maxMessageBytes));
   }
 }
 
