@@ -29,6 +29,11 @@ const AT_LEVEL_9 = ["--max-level", `${NINTH_LEVEL}`];
 const released = () => buildReleased(temporaryDirectory(), PREVIOUS_COMMIT);
 const present = () => buildCurrent(temporaryDirectory(), "present");
 
+/** A harness without a build would compile the binary, which these tests do not use. */
+async function withBuilds<Value>(test: (harness: Harness) => Promise<Value>): Promise<Value> {
+  return await withHarness(test, await present());
+}
+
 async function serve(harness: Harness, build: string, address: string, data: string, flags = []) {
   const server = harness.startCommand(
     ...[build, "server", "--listen", address, "--data", data, ...flags],
@@ -62,7 +67,7 @@ async function keptSettingsOf(client): Promise<object[]> {
 }
 
 function storeAllKinds() {
-  return withHarness(async (harness) => {
+  return withBuilds(async (harness) => {
     const [address, data, shop] = [freeAddress(), temporaryDirectory(), new Shop()];
     const server = await serve(harness, await released(), address, data);
     const client = await connectReleased(harness, address);
@@ -205,8 +210,8 @@ for (const level of [NINTH_LEVEL, NINTH_LEVEL + 1]) {
       ignore,
     }, async () => {
       const { address, data, effects, settings } = await (stored ??= storeAllKinds());
-      await withHarness(async (harness) => {
-        const [build, copy] = [await present(), harness.temporaryPath("data")];
+      await withBuilds(async (harness) => {
+        const [build, copy] = [harness.binary, harness.temporaryPath("data")];
         copySync(data, copy);
         await serve(harness, build, address, copy, ["--max-level", `${level}`]);
         const raise = level > NINTH_LEVEL ? ["--raise"] : [];
@@ -254,7 +259,7 @@ async function workUntil(state: string, queue, shop: Shop): Promise<void> {
 Deno.test("this library creates and runs a queue with no option on a server of 0.10.0", {
   ignore,
 }, () =>
-  withHarness(async (harness) => {
+  withBuilds(async (harness) => {
     const [address, shop] = [freeAddress(), new Shop()];
     await serve(harness, await released(), address, harness.temporaryDirectory());
     const queue = (await connect(harness, address)).queue("orders");
@@ -274,9 +279,9 @@ Deno.test("this library creates and runs a queue with no option on a server of 0
 Deno.test("a backup for level 9 of a declared queue and of one without results runs in 0.10.0", {
   ignore,
 }, () =>
-  withHarness(async (harness) => {
+  withBuilds(async (harness) => {
     const [address, restored, shop] = [freeAddress(), freeAddress(), new Shop()];
-    const [build, older, file] = [await present(), await released(), harness.temporaryPath("file")];
+    const [build, older, file] = [harness.binary, await released(), harness.temporaryPath("file")];
     await serve(harness, build, address, harness.temporaryDirectory());
     const client = await connect(harness, address);
     const declarations = { declared: { retries: 2 }, valueless: { keepResultsMs: 0 } };

@@ -10,12 +10,21 @@ import { surfaceOf } from "../releases/surface.ts";
 const ROOT = join(import.meta.dirname!, "../..");
 const present = new Set(await surfaceOf(ROOT));
 
-/** The manual of the release does not show these names, and the upgrade notes list them. */
-const WITHDRAWN = /^flag consume --on-(out-of-range|behind=error)/;
+const WITHDRAWN = [
+  // The upgrade notes list these.
+  /^flag consume --on-(out-of-range|behind=error)/,
+  /^flag group set --(no-steps|no-workflow|(no-)?early-delivery) /,
+  /^export client JobGroupSettings\.earlyDelivery$/,
+  // The release marks this method as internal.
+  /^export client JobGroup\.register$/,
+  // The route tolerates this name, which has never had an effect, because its path has the topic.
+  /^http POST \S+\/take topic_name$/,
+];
 
 /** releases/stored_checks.ts checks the metrics. */
 function isThere(line: string): boolean {
-  return line.startsWith("metric ") || WITHDRAWN.test(line) || present.has(line);
+  return line.startsWith("metric ") || present.has(line) ||
+    WITHDRAWN.some((pattern) => pattern.test(line));
 }
 
 Deno.test(`the public interface of the previous release still exists`, () => {
