@@ -13,6 +13,7 @@ import { partitionOfKey } from "../../protocol/batch/murmur2.ts";
 import { isLargeMessage, sizeLimitsOf, whyTooLarge } from "../../protocol/batch/size_limits.ts";
 import { MAX_UNIQUE_MESSAGES, produceMethod } from "../../protocol/mod.ts";
 import { sentence } from "../../base/text/sentence.ts";
+import { topicNoun } from "../../protocol/nouns.ts";
 import { howToRaiseLimit } from "../../protocol/topics/message_limit.ts";
 import { refusalAfterLostAttempt } from "../connection/unknown_outcomes.ts";
 import { type EncodedJob, type EnqueueAccess, topicForDelay } from "./enqueue.ts";
@@ -58,7 +59,9 @@ export function checkJobSize(
   const max = sizeLimitsOf(maxMessageBytes);
   const reason = whyTooLarge(message.value?.length ?? 0, message.sizeBytes, max);
   if (reason === null) return;
-  const text = sentence`Cannot send message: ${reason}; ${howToRaiseLimit(topic)}`;
+  const text = sentence`Cannot send message to ${topicNoun(topic)}: ${reason}; ${
+    howToRaiseLimit(topic)
+  }`;
   throw new TrilogError("message_too_large", text);
 }
 
