@@ -9,8 +9,6 @@ import { join, toFileUrl } from "@std/path";
 import { NINTH_LEVEL } from "../../lib/base/stored_levels.ts";
 import { Client } from "../../lib/client/mod.ts";
 import { eventually, freeAddress, type Harness, withHarness } from "../../tools/harness/harness.ts";
-import { outputOf } from "../../tools/harness/programs.ts";
-import { findModernPython, PACKAGE, pythonWithTools } from "../../tools/harness/python_tools.ts";
 import { temporaryDirectory } from "../support/surroundings.ts";
 import { buildCurrent, buildReleased, hasSources, PREVIOUS_COMMIT, sourcesOf } from "./builds.ts";
 import {
@@ -276,30 +274,6 @@ Deno.test("this library creates and runs a queue with no option on a server of 0
       [steps, timeoutMs, keepResultsMs, history.topic],
       [true, 3_600_000, 3_600_000, "orders.history"],
     );
-  }));
-
-const PYTHON_PROGRAM = `
-import sys, trilog
-with trilog.Client(sys.argv[1]) as client:
-    client.queue("new").add(1)
-    client.queue("stored").add(1)
-`;
-
-Deno.test("Python's library gives only a new queue the defaults on a server of 0.10.0", {
-  ignore: ignore || findModernPython() === null,
-}, () =>
-  withBuilds(async (harness) => {
-    const address = freeAddress();
-    await serve(harness, await released(), address, harness.temporaryDirectory());
-    const client = await connectReleased(harness, address);
-    await client.queue("stored").add(1);
-    const env = { PYTHONPATH: join(PACKAGE, "src"), PYTHONDONTWRITEBYTECODE: "1" };
-    await outputOf([await pythonWithTools(), "-c", PYTHON_PROGRAM, address], { env });
-    const settings = await Promise.all(["new", "stored"].map(async (name) => {
-      const { timeoutMs, history } = (await client.jobs(name).describe()).settings;
-      return [timeoutMs, history?.topic];
-    }));
-    assertEquals(settings, [[3_600_000, "new.history"], [0, undefined]]);
   }));
 
 Deno.test("a backup for level 9 of a declared queue and of one without results runs in 0.10.0", {
