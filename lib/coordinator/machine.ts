@@ -225,8 +225,8 @@ export class GroupMachine implements StateMachine {
   apply(bytes: Uint8Array, context: ApplyContext): Packable {
     this.revision += 1;
     try {
-      // A new coordinator partition's log is briefly at feature level 1, although its commands were
-      // introduced at level 2.
+      // Releases up to 0.10.0 may write a coordinator partition's first commands at feature level 1,
+      // although those commands were introduced at level 2.
       const { term, command } = decodeCommand(bytes, Math.max(levelOf(context), COORDINATOR_LEVEL));
       if (term !== context.term) return false;
       if (command.kind === "work") this.passedRates = null;

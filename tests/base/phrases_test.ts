@@ -147,7 +147,7 @@ Deno.test("the failure of an HTTP batch has the phrases of its message's refusal
 
 Deno.test("a broker names the partition of a failed action with a phrase", () => {
   // Only servers and operators read the errors of these.
-  const isInternal = /\/(migrations|compat|recovery)\/|compaction/;
+  const isInternal = /\/(migrations|recovery)\/|compaction/;
   const plain = /`Cannot [^:`]*\$\{([\w.]+\.)?label\}: /;
   const files = sourceFiles(["lib/broker", "lib/partition"])
     .filter(({ path, text }) => !isInternal.test(path) && plain.test(text));

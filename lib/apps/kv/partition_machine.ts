@@ -76,8 +76,8 @@ export class StorePartitionMachine extends KvMachine {
   }
 
   /**
-   * Returns one response for each command, which is null if the store is closed. The partition exists only in clusters of feature level 3,
-   * but its own Raft group may still be at a lower level.
+   * Returns one response for each command, which is null if the store is closed. The store needs
+   * feature level 3, but releases up to 0.10.0 may write its first entries at a lower level.
    */
   override apply(entry: Uint8Array, context: ApplyContext): Packable {
     const raised = { ...context, level: Math.max(levelOf(context), STORE_LEVEL) };

@@ -53,7 +53,7 @@ export class UserCache {
   private hasResponse = false;
   /**
    * Whether the users were received since the start. Those on the disk may lack grants although
-   * their version is current, because managers omit the grants that an earlier release cannot decode.
+   * their version is current, because an earlier release stored only the grants that it could decode.
    */
   private isComplete = false;
   private isClusterClosed = false;

@@ -81,8 +81,8 @@ export class OffsetStore {
     const partition = this.get(raftGroupId);
     if (partition === null) return null;
     return catchRefusal({ level }, () => {
-      // The log of a new coordinator partition is briefly at feature level 1. Decoding at level 2
-      // is safe, because no build that is limited to level 1 hosts coordinator partitions.
+      // Releases up to 0.10.0 may write a coordinator partition's first commands at feature level 1.
+      // Decoding at level 2 is safe, because no build of level 1 hosts coordinator partitions.
       const command = decodeCommand(bytes, Math.max(level, COORDINATOR_LEVEL));
       if (!isOffsetCommand(command)) return null;
       const isOwner = "generation" in command && members.isOwner(raftGroupId, command);

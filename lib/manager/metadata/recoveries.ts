@@ -65,8 +65,8 @@ export const recover = change({
 });
 
 /**
- * Returns the request with an `endOffset` at the start of the new epoch's offset range. Clients of
- * earlier releases send the highest known end offset instead.
+ * Returns the request with an `endOffset` at the start of the new epoch's offset range. The client
+ * computes that offset too, but the stored end offset may have risen since the client read it.
  */
 export function withNewEpochOffset<Fields extends RecoverFields>(
   { topics }: MetadataView,

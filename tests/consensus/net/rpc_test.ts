@@ -387,7 +387,7 @@ test("a subcode reaches the caller, unless it is of a later release", async ({ n
 });
 
 test("each error arrives with its own phrases, whether or not it has a subcode", async ({ node, call }) => {
-  // No pattern in `compat` knows these words.
+  // No pattern in `migrations/stored_wording.ts` knows these words.
   const messageOf = (name) =>
     name === null ? "Cannot go" : sentence`Cannot join ${phrase("group", "the crew", { name })}`;
   node.rpc.handle("refuse", ([name, subcode]) => {
