@@ -157,7 +157,8 @@ class JumpWorld {
 
   constructor(readonly cluster: VirtualCluster, readonly plan: JumpPlan) {
     const backoff = { backoffMs: LIFETIME_MS, longestBackoffMs: LIFETIME_MS };
-    this.queue = this.client.queue("q", { ...backoff, keepResultsMs: LIFETIME_MS, steps: true });
+    // A history would answer for a result that has expired.
+    this.queue = this.client.queue("q", { ...backoff, keepResultsMs: LIFETIME_MS, history: false });
     const dying = {
       retries: 0,
       deadLetters: "dead",

@@ -8,8 +8,8 @@ import { METADATA_GROUP } from "../../lib/verify/sim/deployment/machine.ts";
 import { VirtualCluster } from "../support/virtual_cluster.ts";
 import { readEvidence, serversOptions } from "./virtual_servers.ts";
 
-/** A queue, the coordinators and the key-value store. */
-const PARTITIONS = 18;
+/** A queue, the two topics of its history, the coordinators and the key-value store. */
+const PARTITIONS = 20;
 
 /** The chosen server also leads the managers, so their memory is lost with it. */
 async function ledFromOneRack() {
@@ -46,7 +46,7 @@ Deno.test("a leader rack in a crash loop leads nothing, and waits longer after a
     await staysAway(15_000);
   }
   const { status } = await cluster.settle(readEvidence(cluster));
-  assertMatch(statusLines(status, false, Infinity).join("\n"), /leads 0 of 18 .* must first run/);
+  assertMatch(statusLines(status, false, Infinity).join("\n"), /leads 0 of 20 .* must first run/);
   await untilLed(20_000);
   await cluster.run(2_000);
   const others = deployment.brokers.filter((other) => other !== server).map(({ name }) => name);
@@ -73,5 +73,5 @@ Deno.test("after a rolling restart, the leader rack leads a healthy cluster", as
   await cluster.run(2_000);
   const lines = statusLines((await cluster.settle(readEvidence(cluster))).status, false, Infinity);
   assertMatch(lines[0], /^HEALTHY/);
-  assert(lines.some((line) => line.endsWith("which leads 18 of 18 partitions")));
+  assert(lines.some((line) => line.endsWith("which leads 20 of 20 partitions")));
 });

@@ -163,7 +163,7 @@ export async function useJobHistory(
   inspect: Inspect,
 ): Promise<void> {
   const queues = {
-    hooks: { steps: true, lease_seconds: 600, per_key: { fair: true } },
+    hooks: { history: null, lease_seconds: 600, per_key: { fair: true } },
     index: { debounce: { quiet_seconds: 3_600 }, history: {} },
   };
   for (const [name, settings] of Object.entries(queues)) {

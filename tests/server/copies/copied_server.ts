@@ -159,7 +159,9 @@ export class CopiedServer {
     await cluster.settle(program.client.kv.set("key", round));
     const { brokers, topics } = this.machine.metadata.state;
     const partitions = [...topics.values()].flatMap((topic) => topic.partitions);
-    assertEquals(this.machine.broker!.hosting.served().toArray().length, partitions.length);
+    // The last worker may have just created the topics of its history.
+    const served = () => this.machine.broker!.hosting.served().toArray().length;
+    await cluster.until("all partitions are served", () => served() === partitions.length, 5_000);
     assertEquals([brokers.size, this.exits], [1, []]);
     program.process.kill();
   }
