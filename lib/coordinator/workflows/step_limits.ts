@@ -92,7 +92,8 @@ export class StepLimits {
 
   /**
    * Whether a group has more than its share of the records. The share shrinks to nothing between the
-   * two thresholds. Early signals do not count, because only starting their jobs can free them.
+   * two thresholds. Early signals do not count, because only starting their jobs can free them. A
+   * group without records is never too large, because its jobs may call no step at all.
    */
   private isTooLarge(group: WorkGroup): boolean {
     const { machine, maxRecordsBytes } = this;
@@ -102,7 +103,6 @@ export class StepLimits {
     const sizes = machine.list().map(bytesOf).filter((bytes) => bytes > 0);
     const used = sizes.reduce((sum, bytes) => sum + bytes, 0) / maxRecordsBytes;
     if (used < THRESHOLD) return false;
-    if (used >= 1) return true;
     const room = Math.max(0, (LAST_THRESHOLD - used) / (LAST_THRESHOLD - THRESHOLD));
     return bytesOf(group) > maxRecordsBytes * THRESHOLD * room / sizes.length;
   }

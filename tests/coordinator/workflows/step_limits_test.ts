@@ -237,6 +237,22 @@ Deno.test("signals that fill the records before any job has started do not keep 
     await worker.stop();
   }));
 
+Deno.test("a queue whose jobs call no step keeps running while its neighbour fills the limit", () =>
+  limited(async ({ client, codes, wait }) => {
+    const [queue, mail] = [client.queue("a"), client.queue(NEIGHBOUR)];
+    await queue.add(0);
+    const filling = queue.process(async (job) => {
+      for (let step = 0; step < 12; step += 1) await job.step(`large ${step}`, () => LARGE);
+      await job.waitFor("go");
+    });
+    await wait(2_000);
+    assert((await codes()).includes("job_records_full"));
+    const worker = mail.process(({ data }) => data);
+    const jobs = await addJobs(mail, 5);
+    assertEquals(await Promise.all(jobs.map((job) => job.result())), [0, 1, 2, 3, 4]);
+    await Promise.all([filling.stop(), worker.stop()]);
+  }));
+
 Deno.test("two groups that grow in turn leave room for signals", () =>
   limited(async ({ client, wait }) => {
     const queues = ["a", NEIGHBOUR].map((name) => client.queue(name, { steps: true }));

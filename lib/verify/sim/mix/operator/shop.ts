@@ -9,7 +9,6 @@ import { restoredTopicsMethod } from "../../../../protocol/mod.ts";
 import type { ExcuseName } from "../excuses.ts";
 import { hits, type Loss } from "../history.ts";
 import { Session } from "../session.ts";
-import { machineOf } from "../workloads/steps/backlog.ts";
 import { QUIET } from "../workloads/workers.ts";
 import type { MixWorld } from "../world.ts";
 import { REQUEST_TIMEOUT_MS } from "./commands.ts";
@@ -104,7 +103,7 @@ export class Shop {
     }
     while (
       !this.saved.every(({ id }) => this.ran.has(id)) &&
-      !this.world.judge.accepts(this.lostGroups() ?? this.lackOfRoom())
+      !this.world.judge.accepts(this.lostGroups())
     ) {
       await this.world.sleep(POLL_MS);
     }
@@ -149,13 +148,6 @@ export class Shop {
   private lostGroups(): ExcuseName | null {
     const isRecovery = (loss: Loss) => loss.excuse !== "restore" && hits(loss, this.name);
     return this.world.history.lossSince(0, isRecovery)?.excuse ?? null;
-  }
-
-  /** The suspended jobs of other workloads may fill the room for steps until the faults have healed. */
-  private lackOfRoom(): ExcuseName | null {
-    const machine = machineOf(this.world.deployment, this.name);
-    const isFull = machine !== undefined && machine.records.bytes >= machine.limits.jobRecordsBytes;
-    return isFull ? "room_for_steps" : null;
   }
 
   private queue(name = this.name): Queue<string> {
