@@ -36,7 +36,8 @@ for (const stored of ["steps", "results"]) {
     let runs = 0;
     const run = () => `${runs += 1}`.padEnd(60_000);
     large.process(async (job) => {
-      if (stored === "results") return run();
+      // The result of a job without steps would be omitted instead.
+      if (stored === "results") return await job.step("small", () => 1).then(run);
       await job.step("large", run);
       await job.sleep("keep", 1_000);
     }, { concurrency: 60 });
