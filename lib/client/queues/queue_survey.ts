@@ -16,6 +16,10 @@ import type { StoredGroup } from "../jobs/settings_change.ts";
 import { TopicAdmin } from "../topic_admin.ts";
 import type { QueueAccess } from "./queue_access.ts";
 
+/** The managers list the options of all topics, so the queues of one client share that response. */
+const listsByClient = new WeakMap<QueueAccess, { atMs: number; names: Promise<Set<string>> }>();
+const LIST_LIFETIME_MS = 10_000;
+
 /** What the managers know about a queue. */
 export interface TopicSurvey {
   /** The queue's topic, or null if it or one of its output topics is missing or unknown. */
@@ -37,16 +41,29 @@ export async function surveyTopics(
   // The first lookup is sent during the handshake, unless it names a topic of the application.
   await client.topic(COORDINATOR_TOPIC).catch(ignore);
   void client.topic(topic).catch(ignore);
-  const limited = limitedOf(client);
-  const request = { consistency: "linearizable" } as const;
-  const [topics, options] = await Promise.all([
-    new TopicAdmin(limited).findAll([topic, ...outputs]).catch(ignore),
-    limited.managers.request(topicOptionsMethod, request, LINEARIZABLE_TIMEOUT_MS).catch(ignore),
+  const [topics, holding] = await Promise.all([
+    new TopicAdmin(limitedOf(client)).findAll([topic, ...outputs]).catch(ignore),
+    topicsThatHoldIds(client),
   ]);
   return {
     topic: topics?.find(({ name }) => name === topic) ?? null,
-    holdsIds: holdsIds(options?.topics.find((one) => one.topic === topic)?.options ?? []),
+    holdsIds: holding.has(topic),
   };
+}
+
+/** A topic that is missing from an old list only makes its queue take the slower way, which creates it. */
+function topicsThatHoldIds(client: QueueAccess): Promise<Set<string>> {
+  const nowMs = client.clock.monotonicMs();
+  const known = listsByClient.get(client);
+  if (known !== undefined && nowMs - known.atMs < LIST_LIFETIME_MS) return known.names;
+  const request = { consistency: "linearizable" } as const;
+  const names = limitedOf(client).managers
+    .request(topicOptionsMethod, request, LINEARIZABLE_TIMEOUT_MS)
+    .catch(ignoreBecause("the steps that create the queue report the failure", { topics: [] }))
+    .then(({ topics }) => topics.flatMap(({ topic, options }) => holdsIds(options) ? [topic] : []))
+    .then((holding) => new Set(holding));
+  listsByClient.set(client, { atMs: nowMs, names });
+  return names;
 }
 
 /** Returns whether a group exists, and a request that creates it if it is missing would change nothing. */
