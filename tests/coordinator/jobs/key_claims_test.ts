@@ -207,6 +207,8 @@ async function withSecondLevelRelease(rival: "revived" | "delayed", delayMs: num
     world.apply({ ...EMPTY_WORK, sharePartitions: changes.encode() });
   };
   await world.run(2_000);
+  // Only the scan of later levels gives whole seconds to many jobs, and a real clock seldom does.
+  await world.run(7);
   const nowMs = Math.round(world.clock.monotonicMs());
   world.send("a", rival === "delayed" ? 1_000 : 0);
   world.send("a");

@@ -7,7 +7,7 @@
 import type { Dates } from "../../../base/time/dates.ts";
 import type { BatchRecord } from "../../../protocol/batch/batch_reader.ts";
 import { timeIn } from "../dispatch/job_headers.ts";
-import { classesOfQueues, type JobRange } from "../table/job_states.ts";
+import type { JobRange } from "../table/job_states.ts";
 import { NOT_BEFORE_HEADER } from "../../../protocol/jobs/work.ts";
 import type { WorkTable } from "../table/work_table.ts";
 
@@ -18,8 +18,7 @@ const SECOND_MS = 1_000;
 
 /**
  * Returns a test of whether the due time of waiting jobs may stem from a release. Any time in the
- * future may. The scan of later levels gives past times to all jobs, but only whole seconds. Even
- * those count if the table has a job without a due time, which only level 2 stores.
+ * future may. The scan of later levels gives past times to all jobs, but only whole seconds.
  *
  * A job that is mistaken for a released one asks for its key early, and cannot be superseded. Past
  * times therefore never count beside blocked jobs or debouncing, neither of which level 2 has.
@@ -29,7 +28,6 @@ export function releaseTest(
   isDebounced: boolean,
 ): (jobs: JobRange, nowMs: number) => boolean {
   if (isDebounced || table.count("blocked") > 0) return ({ dueAtMs }, nowMs) => dueAtMs > nowMs;
-  if (table.earliestMs(classesOfQueues("fresh")) === 0) return ({ dueAtMs }) => dueAtMs > 0;
   return ({ dueAtMs }, nowMs) => dueAtMs > nowMs || dueAtMs % SECOND_MS !== 0;
 }
 
