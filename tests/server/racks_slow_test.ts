@@ -50,7 +50,7 @@ Deno.test("the status names a rack that must not fail, and keeps its verdict", a
   assertMatch(verdict, /^HEALTHY/);
   assertEquals(
     advice,
-    "racks: the loss of rack a would stop the managers, 1 partition, 16 internal partitions and " +
+    "racks: the loss of rack a would stop the managers, 3 partitions, 16 internal partitions and " +
       "the key-value store. Run servers in three racks",
   );
   const { faultTolerance, rackTolerance } = statusObject(status, false);

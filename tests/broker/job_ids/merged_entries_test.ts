@@ -17,6 +17,8 @@ function add({ client }, ids: string[], options = {}) {
 async function withMergedEntry(shape = {}, limits = {}): Promise<World> {
   const world = await World.start(1, { ...ONE_SERVER, limits });
   await world.createTopic("t", shape);
+  // A leader merges nothing until it has applied its first entry.
+  await world.settle(world.client.offset("t", 0, "latest"));
   await world.settle(add(world, ["a1", "b1", "a2", "c1"]));
   const { replica } = world.leaderOf("t")!.served;
   const [{ kind, data }] = replica.readCommitted(replica.appliedIndex, 1);
