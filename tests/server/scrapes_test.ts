@@ -14,7 +14,7 @@ for (const brokers of [1, 3]) {
     const { broker } = cluster.deployment.brokers
       .find(({ broker }) => broker.servedReplica("mail", 0)?.replica.isLeader);
     const families = await cluster.settle(broker.metricFamilies());
-    assertEquals(broker.coordinatorLink.isReady, false);
+    assertEquals(broker.coordinatorLink["isPrepared"], false);
     assertEquals(families.find(({ name }) => name === "trilog_work_open_jobs")?.samples.length, 1);
   });
 }
