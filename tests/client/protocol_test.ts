@@ -141,6 +141,7 @@ const samples: readonly Sample[] = [
           settings,
           recovery: { endOffset: 9 },
           untilDone: true,
+          isEvent: false,
           isRestoring: false,
           firstOffset: 7e12,
           holdsIds: true,

@@ -3,6 +3,7 @@
  * injects.
  */
 
+import process from "node:process";
 import { Prng } from "../../lib/base/prng.ts";
 import { createTopicMethod } from "../../lib/protocol/mod.ts";
 import { ClientProcess } from "../../lib/verify/sim/deployment/clients.ts";
@@ -32,6 +33,16 @@ const DEFAULT_OPTIONS: Partial<DeploymentOptions> = {
   managerSegmentBytes: 65_536,
 };
 
+/**
+ * The library's listener for signals keeps every worker that has not stopped. Those of an earlier test
+ * never will, because their clock stands still, and they would keep its whole cluster in memory.
+ */
+function forgetWorkers(): void {
+  for (const listener of process.listeners("SIGINT")) {
+    listener[Symbol.for("trilog.workersToStop")]?.clear();
+  }
+}
+
 export class VirtualCluster extends VirtualTime {
   readonly random: Prng;
   readonly deployment: Deployment;
@@ -56,6 +67,7 @@ export class VirtualCluster extends VirtualTime {
     maxLevel?: number,
     prepare?: (cluster: VirtualCluster) => void,
   ): Promise<VirtualCluster> {
+    forgetWorkers();
     const cluster = new VirtualCluster(seed, overrides);
     const { deployment } = cluster;
     for (const machine of deployment.machines) machine.maxLevel = maxLevel ?? machine.maxLevel;

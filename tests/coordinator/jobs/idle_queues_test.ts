@@ -53,7 +53,8 @@ Deno.test("idle queues: periodic work does not grow with their number", async ()
   await cluster.run(35_000);
   const before = await workPerMinute(cluster);
   workers.push(...await createQueues(cluster, few, many));
-  await cluster.run(35_000);
+  // The copies to the histories are put off for a while.
+  await cluster.run(35_000 + MINUTE_MS);
   const withWorkers = await workPerMinute(cluster);
   await cluster.settle(Promise.all(workers.map((worker) => worker.stop())));
   const withoutWorkers = await workPerMinute(cluster);

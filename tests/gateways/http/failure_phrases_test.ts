@@ -4,17 +4,20 @@ import { assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { sentence, type Text } from "../../../lib/base/text/sentence.ts";
 import { failure } from "../../../lib/gateways/http/message.ts";
-import { groupNoun, partitionNoun, topicNoun } from "../../../lib/protocol/nouns.ts";
+import { groupNoun, partitionNoun, THIS_GROUP, topicNoun } from "../../../lib/protocol/nouns.ts";
 
 function phrasesOf(message: Text): unknown {
   return JSON.parse(failure(new TrilogError("usage", message)).body as string).phrases;
 }
 
-Deno.test("a failure lists its own nouns and those of a frozen refusal, by code points", () => {
-  assertEquals(phrasesOf(sentence`Cannot use 😀 in ${groupNoun("a", "crew")}: the group is full`), [
-    { kind: "group", start: 16, text: "crew a", name: "a" },
-    { kind: "this_group", start: 28, text: "group" },
-  ]);
+Deno.test("a failure lists its nouns, by code points", () => {
+  assertEquals(
+    phrasesOf(sentence`Cannot use 😀 in ${groupNoun("a", "crew")}: the ${THIS_GROUP} is full`),
+    [
+      { kind: "group", start: 16, text: "crew a", name: "a" },
+      { kind: "this_group", start: 28, text: "group" },
+    ],
+  );
 });
 
 Deno.test("an action on a partition is one phrase, unless it is quoted as a reason", () => {

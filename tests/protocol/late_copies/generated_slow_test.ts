@@ -157,6 +157,7 @@ Deno.test("late copies: every method declares its effect, and only the known one
     "broker.keep_offset",
     "groups.change_messages",
     "groups.change_positions",
+    "groups.claim_death",
     "groups.identified_work",
     "groups.receive_messages",
     "groups.restore_jobs",

@@ -644,15 +644,14 @@ export const DROPPED_CASES: readonly Case[] = [
     settings: DEFAULT_WORK_SETTINGS,
     page: null,
   }]),
-  ...[createGroup, deleteGroup].map((reverse) =>
-    cases({ prepare: createQueue, reverse, observe: group }, [
-      protocol.workMethod,
-      (_: Stage, name: string) => ({
-        ...{ worker: name, client: "test", topics: [name], partitionRefs: null, fromEnd: false },
-        ...{ settings: configuration.settings, sequence: 1, results: [], leased: [] },
-        ...{ maxJobs: 0, maxBytes: 0, maxWaitMs: 0, immediate: null, progress: null },
-        ...{ knowsSteps: true, isLibrary: false, knowsFailures: true },
-      }),
-    ])
-  ),
+  // A repeated declaration changes no setting, so only a deleted group shows such a request.
+  cases({ prepare: createQueue, reverse: deleteGroup, observe: group }, [
+    protocol.workMethod,
+    (_: Stage, name: string) => ({
+      ...{ worker: name, client: "test", topics: [name], partitionRefs: null, fromEnd: false },
+      ...{ settings: configuration.settings, sequence: 1, results: [], leased: [] },
+      ...{ maxJobs: 0, maxBytes: 0, maxWaitMs: 0, immediate: null, progress: null },
+      ...{ knowsSteps: true, isLibrary: false, knowsFailures: true },
+    }),
+  ]),
 ].flat();

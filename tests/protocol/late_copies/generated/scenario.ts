@@ -37,13 +37,11 @@ async function backUpAndRestore(world: World, stage: Stage): Promise<void> {
   await world.produce("aged", "m");
   await world.settle(storeLargeValue(stage, "restored-agent"));
   const file = await world.backUp();
-  await world.settle(stage.send("DELETE /groups/{group}", "restored-agent"));
-  await world.settle(stage.send(protocol.deleteTopicMethod, "restored-agent"));
+  await world.settle(stage.send("DELETE /queues/{group}", "restored-agent"));
   await world.settle(stage.send(protocol.deleteTopicMethod, "aged"));
-  for (const route of ["DELETE /groups/{group}", "DELETE /kv/{key}"]) {
+  for (const route of ["DELETE /queues/{group}", "DELETE /kv/{key}"]) {
     await world.settle(stage.send(route, name));
   }
-  await world.settle(stage.send(protocol.deleteTopicMethod, name));
   await world.restore(file, { keepsAges: true });
   await world.settle(
     stage.send("POST /groups/{group}/jobs/cancel", name, { id: "b", free_id: true }),
