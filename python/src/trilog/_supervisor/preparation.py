@@ -28,9 +28,12 @@ async def prepare(leases: Leases) -> None:
         except ClusterRestoredError:
             continue
         except TrilogError as error:
-            may_not_create = error.code == "not_authorized" and not has_topics
-            may_not_create |= queue.lacks_history_topic(error)
             needs = worker_needs(queue)
+            # An administrator provides the topics and the grants one by one, so a worker that has
+            # asked for them goes on waiting.
+            is_waiting = not has_topics or needs in reported
+            may_not_create = error.code == "not_authorized" and is_waiting
+            may_not_create |= queue.lacks_history_topic(error)
             if not may_not_create and not is_outage(error):
                 if error.code == "not_authorized":
                     set_message(error, sentence(sentence_of(error), f". {needs}"))

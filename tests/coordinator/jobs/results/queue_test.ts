@@ -275,6 +275,23 @@ Deno.test("a user that may not create a queue's topic learns who can, and how", 
     await failure(otherTopic, "no_such_topic", "missing");
   }));
 
+Deno.test("a worker that waits for its topic goes on waiting until it has its grants too", () =>
+  SecuredCluster.run(async (cluster) => {
+    const { client } = await cluster.addUser("worker", "consume mail");
+    const original = console.error;
+    console.error = () => {};
+    try {
+      const worker = client.queue("mail").process(() => "done");
+      await sleep(cluster.program.clock, 3_000);
+      await cluster.root.client.createTopic("mail", { untilDone: true });
+      await sleep(cluster.program.clock, 3_000);
+      assertEquals(await (await cluster.root.client.queue("mail").add(1)).result(), "done");
+      await worker.stop();
+    } finally {
+      console.error = original;
+    }
+  }));
+
 Deno.test("a waiting worker prints the command for each topic that it may not create", () =>
   SecuredCluster.run(async (cluster) => {
     const { client } = await cluster.addUser("worker", "consume mail", "produce mail.*");
