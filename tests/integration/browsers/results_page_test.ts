@@ -86,7 +86,7 @@ async function serverWithResults(harness: Harness) {
     jobs: progress.map((progress, at) => ({ job: jobs[4 + at], progress })),
   });
   await images.report("reject", { job: jobs[8], error: "no such file" });
-  const plain = await createQueue(api, "plain");
+  const plain = await createQueue(api, "plain", { keep_results_seconds: 0 });
   await plain.report("done", { jobs: await plain.start({ id: "once" }) });
   const bulk = await createQueue(api, "bulk", keeping);
   for (let count = 0; count < 520; count += 26) {
@@ -288,7 +288,7 @@ skippedIf(path === null).test(
     await page.goto(`${url}/jobs/plain`);
     await page.waitForSelector(".note.empty:has-text('keeps no results') :text('--keep-results')");
     await search(page, "once");
-    await page.waitForSelector(`${card("plain/0/0")}:has-text('Finished')`);
+    await page.waitForSelector(`${card("plain/0/0")}:has-text('the queue keeps none')`);
     await suspendOrder(api);
     await readTimeline(page, url);
     await run("grant", "viewer", "produce", "orders");

@@ -566,6 +566,8 @@ const clusterCases = [
   cases(
     {
       needs: "servers",
+      // The cases that rebalance may move this partition too.
+      isShared: true,
       prepare: all(createTopic, moveBack),
       reverse: moveBack,
       observe: placement,

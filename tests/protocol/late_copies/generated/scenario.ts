@@ -39,7 +39,10 @@ async function backUpAndRestore(world: World, stage: Stage): Promise<void> {
   const file = await world.backUp();
   await world.settle(stage.send("DELETE /queues/{group}", "restored-agent"));
   await world.settle(stage.send(protocol.deleteTopicMethod, "aged"));
-  for (const route of ["DELETE /queues/{group}", "DELETE /kv/{key}"]) {
+  for (const topic of [name, `${name}.history`, `${name}.history.logs`]) {
+    await world.settle(stage.send(protocol.deleteTopicMethod, topic));
+  }
+  for (const route of ["DELETE /groups/{group}", "DELETE /kv/{key}"]) {
     await world.settle(stage.send(route, name));
   }
   await world.restore(file, { keepsAges: true });

@@ -14,7 +14,7 @@ import { RerunDialog } from "./rerun_forms.js";
 
 /** The outcomes of stored results. `meaning` is shown where a result has no value. */
 export const OUTCOMES = {
-  done: { title: "Done", meaning: "The worker returned no value." },
+  done: { title: "Done", meaning: "The worker returned no value, or the queue keeps none." },
   cancelled: { title: "Cancelled", meaning: "The job was cancelled." },
   expired: { title: "Expired", meaning: "The job expired before it was done." },
   lost: { title: "Lost", meaning: "The message was deleted before the job finished." },
