@@ -1,7 +1,7 @@
 /**
  * PURE. Text from files, pipes and requests is UTF-8, unless a byte order mark says that it is
  * UTF-16, which Windows PowerShell writes with `>`. Nothing else is guessed. Other encodings are
- * refused, because they are either invalid as UTF-8 or full of NUL characters.
+ * refused, because they are either invalid as UTF-8 or contain NUL characters.
  */
 
 import { concatBytes, EMPTY_BYTES, utf8 } from "../encoding/bytes.ts";
@@ -65,10 +65,11 @@ export function withNewlines(text: string): string {
 
 /**
  * Returns the text of one line, or null if it is not UTF-8. The decoder drops the byte order mark
- * with which a line of joined files may begin.
+ * with which a line of joined files may begin. A line of UTF-16 without a mark has NUL among its
+ * first two bytes. Elsewhere in a line, NUL is part of the user's text, such as a key.
  */
 export function lineText(line: Uint8Array): string | null {
-  return decoded(lineDecoder, line, false);
+  return line[0] === 0 || line[1] === 0 ? null : decoded(lineDecoder, line, false);
 }
 
 const lineDecoder = new TextDecoder("utf-8", { fatal: true });
@@ -79,15 +80,14 @@ function strictDecoder(encoding: Encoding, name: string, code: ErrorCode): Decod
   const decoder = new TextDecoder(encoding, { fatal: true });
   return (bytes, hasMore) => {
     const text = decoded(decoder, bytes, hasMore);
-    if (text !== null) return text;
+    if (text !== null && !text.includes("\0")) return text;
     throw new TrilogError(code, `Cannot read ${name}: it is not UTF-8 text. Save it as UTF-8`);
   };
 }
 
 function decoded(decoder: TextDecoder, bytes: Uint8Array, stream: boolean): string | null {
   try {
-    const text = decoder.decode(bytes, { stream });
-    return text.includes("\0") ? null : text;
+    return decoder.decode(bytes, { stream });
   } catch {
     return null;
   }

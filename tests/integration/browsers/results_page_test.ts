@@ -86,7 +86,9 @@ async function serverWithResults(harness: Harness) {
     jobs: progress.map((progress, at) => ({ job: jobs[4 + at], progress })),
   });
   await images.report("reject", { job: jobs[8], error: "no such file" });
-  const plain = await createQueue(api, "plain", { keep_results_seconds: 0 });
+  // A group that reads several topics is not a queue.
+  await api.sendWithRetries("POST /topics", { name: "other", until_done: true });
+  const plain = await createQueue(api, "plain", { topics: ["plain", "other"] });
   await plain.report("done", { jobs: await plain.start({ id: "once" }) });
   const bulk = await createQueue(api, "bulk", keeping);
   for (let count = 0; count < 520; count += 26) {
@@ -288,7 +290,7 @@ skippedIf(path === null).test(
     await page.goto(`${url}/jobs/plain`);
     await page.waitForSelector(".note.empty:has-text('keeps no results') :text('--keep-results')");
     await search(page, "once");
-    await page.waitForSelector(`${card("plain/0/0")}:has-text('the queue keeps none')`);
+    await page.waitForSelector(`${card("plain/0/0")}:has-text('Finished')`);
     await suspendOrder(api);
     await readTimeline(page, url);
     await run("grant", "viewer", "produce", "orders");

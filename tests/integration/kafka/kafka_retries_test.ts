@@ -4,7 +4,6 @@
  */
 
 import { join } from "@std/path";
-import { FIRST_SEQUENCE_LEVEL } from "../../../lib/base/stored_levels.ts";
 import { findProgram, findPython, outputOf } from "../../../tools/harness/programs.ts";
 import { kafkaOf } from "./kafkajs_client.ts";
 import { checkRetries, type Produce } from "./retries.ts";
@@ -42,12 +41,9 @@ const CLIENTS = {
 };
 
 for (const [name, produce] of Object.entries(CLIENTS)) {
-  for (const level of [FIRST_SEQUENCE_LEVEL - 1, FIRST_SEQUENCE_LEVEL]) {
-    Deno.test({
-      name:
-        `${name} loses nothing if it is forgotten and its next batch is refused (level ${level})`,
-      ignore: produce === null,
-      fn: () => checkRetries(level, produce!),
-    });
-  }
+  Deno.test({
+    name: `${name} loses nothing if it is forgotten and its next batch is refused`,
+    ignore: produce === null,
+    fn: () => checkRetries(produce!),
+  });
 }

@@ -8,7 +8,6 @@ import { assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { REAL } from "../../broker/cluster.ts";
 import { KafkaWorld } from "../../gateways/kafka/world.ts";
-import { raiseLevel } from "../../../lib/broker/feature_level.ts";
 import { eventually } from "../../../tools/harness/waiting.ts";
 
 const MESSAGES = 30;
@@ -21,18 +20,14 @@ const MESSAGES_PER_ROUND = 10;
  */
 export type Produce = (servers: string, count: number, round: number) => Promise<unknown>;
 
-export async function checkRetries(level: number, produce: Produce): Promise<void> {
+export async function checkRetries(produce: Produce): Promise<void> {
   await using world = await KafkaWorld.start(1, REAL);
   const { brokers } = world;
   const { broker } = brokers.get("b1");
   const partition = brokers.partition("b1")!;
   const { machine, replica } = partition;
-  world.level = brokers.managers.level = level;
-  await brokers.until("the broker has the level", () => broker.level === level);
   // On a busy machine, opening the coordinator partitions outlasts the deadline of one request.
   await eventually("the coordinators", () => broker.coordinatorLink.prepare().then(() => true));
-  await raiseLevel(partition, level, broker.coordinatorLink);
-  assertEquals(replica.level, level);
 
   let [refusals, refusalsLeft, roundEnd] = [0, 2, MESSAGES_PER_ROUND];
   let isRefusing = false;
