@@ -313,7 +313,9 @@ Deno.test("a throttled key puts no queue behind, even behind a long job, whereas
     );
     jobs.process(() => sleep(client.clock, 10_000), { concurrency: 2 });
   }
-  for (const [name, timeout] of [["hung", { timeoutMs: 0 }], ["lengthy", { timeoutMs: 7_200_000 }]]) {
+  for (
+    const [name, timeout] of [["hung", { timeoutMs: 0 }], ["lengthy", { timeoutMs: 7_200_000 }]]
+  ) {
     const jobs = client.queue(name, { perKey: { concurrency: 1 }, ...timeout });
     await world.settle(jobs.addMany([1, 2].map((data) => ({ data, key: "big" }))));
     jobs.process(() => new Promise(() => {}), { concurrency: 2 });

@@ -179,13 +179,7 @@ export function jobReportsIn(server: string, families: readonly MetricFamily[]):
       topic: labelOf(labels, "receiver"),
       kind: labelOf(labels, "kind"),
     })),
-    overrides: samples("_override_info").map(({ labels }) => ({
-      server,
-      group: labelOf(labels, "group"),
-      setting: labelOf(labels, "setting"),
-      value: labelOf(labels, "value"),
-      declared: labelOf(labels, "declared"),
-    })),
+    overrides: samples("_override_info").map(({ labels }) => overrideReport(server, labels)),
     unclaimed: samples("_without_group").map(({ labels, value: messages }) => ({
       server,
       topic: labelOf(labels, "topic"),
@@ -219,6 +213,16 @@ export function jobReportsIn(server: string, families: readonly MetricFamily[]):
         oldestResultMs: oldestSeconds === undefined ? null : oldestSeconds * 1_000,
       };
     }),
+  };
+}
+
+function overrideReport(server: string, labels: readonly string[]): OverrideReport {
+  return {
+    server,
+    group: labelOf(labels, "group"),
+    setting: labelOf(labels, "setting"),
+    value: labelOf(labels, "value"),
+    declared: labelOf(labels, "declared"),
   };
 }
 
