@@ -107,20 +107,20 @@ async function assertQueueOpens(harness, program, present) {
   await present(["produce", "t", ...at], asText(numberedLines(200, 1)));
 
   for (const { args } of [manager, last]) await program.serve(args);
-  await present(["cluster", "status", "--wait", ...at]);
-  await present([
-    "cluster",
-    "move",
-    "t/0",
-    "--to",
-    `${last.id},${lagging.id},${follower.id}`,
-    ...at,
-  ]);
-  await eventually("the old leader to lead again", async () => {
-    const { partitions } = JSON.parse(await present(["cluster", "status", "--json", ...at]));
-    return partitions.find(({ topic }) => topic === "t").leader === last.id;
-  });
-  assertEquals(await present(["consume", "t", ...at]), asText(numberedLines(0, 201)));
+  await present(["cluster", "status", "--wait", "--timeout", "1m", ...at]);
+  const lead = async (...ids) => {
+    await present(["cluster", "move", "t/0", "--to", ids.join(), ...at]);
+    await eventually(`${ids[0]} to lead`, async () => {
+      const { partitions } = JSON.parse(await present(["cluster", "status", "--json", ...at]));
+      return partitions.find(({ topic }) => topic === "t").leader === ids[0];
+    });
+    assertEquals(await present(["consume", "t", ...at]), asText(numberedLines(0, 201)));
+  };
+  await lead(last.id, lagging.id, follower.id);
+  // A new replica starts without a term, and replays the entries of the release.
+  const own = ["--id", "b4", "--listen", freeAddress(), "--data", join(cluster.data, "b4")];
+  await program.serve(["broker", ...own, "--managers", cluster.bootstrap]);
+  await lead("b4", last.id, lagging.id);
 }
 
 const APPLICATIONS = {

@@ -24,6 +24,7 @@ import {
   type ReplicaId,
   type SnapshotMeta,
 } from "../raft/types.ts";
+import { UPGRADE_TERM_OFFSET } from "../storage/directory/first_terms.ts";
 
 /** The kinds of frames. Never reuse a number. */
 export const FrameKind = {
@@ -220,13 +221,14 @@ export type Chunk = Decoded<typeof chunkCodec>;
 /**
  * Returns the message, or throws `malformed` if its term is implausibly far ahead of the
  * receiver's. Adopting such a term could exhaust the range of terms and prevent all future
- * elections.
+ * elections. A new replica has no term yet, and may be joining a group whose terms were raised.
  */
 export function requirePlausibleTerm<T extends { readonly term: number }>(
   message: T,
   term: number,
 ): T {
-  if (message.term <= term + limits.termsAhead) return message;
+  const known = term === 0 ? UPGRADE_TERM_OFFSET : term;
+  if (message.term <= known + limits.termsAhead) return message;
   const reason = `its term is ${message.term}, but the local term is ${term}`;
   throw new TrilogError("malformed", `Cannot accept message: ${reason}`);
 }

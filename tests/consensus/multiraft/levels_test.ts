@@ -15,6 +15,7 @@ import {
   withLevel,
 } from "../../../lib/consensus/raft/membership.ts";
 import { AppliedState } from "../../../lib/consensus/multiraft/applied_state.ts";
+import { requirePlausibleTerm } from "../../../lib/consensus/multiraft/frames.ts";
 import { UPGRADE_TERM_OFFSET } from "../../../lib/consensus/storage/directory/first_terms.ts";
 import { Register } from "./cluster.ts";
 import { throwsWith } from "../../support/refusals.ts";
@@ -66,6 +67,14 @@ Deno.test("a state machine gets the feature level that is in effect at each entr
   state.apply(change(9, 1, membership), 1);
   state.apply(command(10, 1), 1);
   assertEquals(machine.levels, [2, 1]);
+});
+
+Deno.test("only a new replica accepts the raised terms of the first release's groups", () => {
+  const raised = { term: UPGRADE_TERM_OFFSET + 2 };
+  assertEquals(requirePlausibleTerm(raised, 0), raised);
+  // Its own entries would count as those of the first release.
+  assertThrows(() => requirePlausibleTerm(raised, 1), TrilogError, "its term is");
+  assertThrows(() => requirePlausibleTerm({ term: 2 ** 31 }, 0), TrilogError, "its term is");
 });
 
 Deno.test("a state machine is informed which entries the first release wrote", () => {
