@@ -62,7 +62,8 @@ async function startQueue(harness, topic) {
 /** The first release lacks the flags with which the harness watches the status. */
 function leaderOf(cluster) {
   return eventually("a leader", async () => {
-    const { partitions } = await cluster.json("cluster", "status");
+    // The command exits with 1 once the killed broker has been noticed.
+    const { partitions } = JSON.parse((await cluster.run(["cluster", "status", "--json"])).stdout);
     const { leader } = partitions.find(({ topic }) => topic === "t");
     return cluster.brokers.find(({ id, process }) => id === leader && !process.exited);
   });
