@@ -183,6 +183,10 @@ class SegmentLog implements LogStore {
     this.aroundAppend = wrapper;
   }
 
+  withReserve(write: () => void): void {
+    this.reserve.use(write);
+  }
+
   firstIndex(): Index {
     return this.index.firstIndex;
   }

@@ -118,6 +118,8 @@ export interface LogStore extends EntryLog, LogSegments, RepairableLog, LogBase,
   readonly recovered: RecoveredState;
   /** Installs the only wrapper of this log. Without one, each append runs directly. */
   wrapAppends(wrapper: AppendWrapper): void;
+  /** Runs a small write that the log depends on. On a full disk, it may use the log's reserve. */
+  withReserve(write: () => void): void;
   /**
    * Records the log's synced position in a separate file, so that corruption at the end of the log
    * can be distinguished from bytes that were never synced. It also flushes the log's write buffer.
