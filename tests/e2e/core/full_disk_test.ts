@@ -86,6 +86,8 @@ test("a topic can be deleted when all disks are full, even after all servers res
   const { servers, run } = plan(harness, (name) => join(root, name));
   const startAll = () => servers.map((words) => harness.start(...words));
   const running = startAll();
+  // A topic that begins on fewer brokers frees too little space for the replicas of the next one.
+  for (const broker of running.slice(1)) await broker.line("stderr", /registered/);
   await eventually("a topic is made", async () => (await run(["topic", "create", "t"])).code === 0);
   await run(["produce", "t", "--timeout", "2s"], messages(20_000));
   for (const process of running) await process.kill();
