@@ -138,10 +138,12 @@ def test_the_commands_that_a_refused_worker_prints_are_all_that_it_needs(tmp_pat
             ".history.logs",
         ]
         run(topics)
-        assert first.status() == 1
-        assert first.output.count("; ".join(commands)) == 2
+        # Only a worker that has asked for these topics waits for its grants too.
+        second = command("sample_app:blocking", **variables)
+        assert second.status() == 1
+        assert commands_of(second) == commands
         run(commands[len(topics) :])
-        command("sample_app:blocking", **variables).await_output("is ready")
+        first.await_output("is ready")
 
 
 def test_a_running_job_and_its_caller_outlast_the_loss_of_their_server(tmp_path, name, command):

@@ -11,7 +11,7 @@ import {
 } from "../../../tools/harness/harness.ts";
 import { skipWithoutMount } from "../../../tools/harness/skipping.ts";
 
-const DISK = "24m";
+const DISK = "28m";
 const LIMIT = "4MiB";
 const NAMES = ["b1", "b2", "b3"];
 
@@ -49,10 +49,11 @@ test("retention limits free space on full disks, and a server starts with no fre
   const disks = await Promise.all(NAMES.map((name) => mount(harness, join(root, name), DISK)));
   const { servers, run, done } = plan(harness, (name) => join(root, name, "data"));
   const [, ...brokers] = servers.map((words) => harness.start(...words));
+  for (const broker of brokers) await broker.line("stderr", /registered/);
   const create = ["topic", "create", "limited", "--retention-bytes", LIMIT];
   await eventually("a topic is made", () => done(create));
   // Send more than a disk can hold.
-  await done(["produce", "limited"], messages(30_000));
+  await done(["produce", "limited"], messages(32_000));
 
   await done(["topic", "create", "unlimited"]);
   await done(["produce", "unlimited"], messages(9_000));
