@@ -4,6 +4,7 @@ import { unlessAborted } from "../../base/async/abort.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import { sleep } from "../../base/time/clock.ts";
 import type { Client } from "../../client/client.ts";
+import { isOutage } from "../../client/connection/outage_errors.ts";
 import { findWorkGroup } from "../../client/jobs/work_group_lookup.ts";
 import { prepareWorkerGroup, type WorkerGroup } from "../../client/queues/worker_groups.ts";
 
@@ -24,8 +25,7 @@ export async function prepareGroup(
     try {
       return void await unlessAborted(prepare(), signal);
     } catch (thrown) {
-      const { retryable, code } = toTrilogError(thrown);
-      if (!retryable && code !== "unavailable" && code !== "outcome_unknown") throw thrown;
+      if (!isOutage(toTrilogError(thrown))) throw thrown;
       await sleep(client.clock, RETRY_DELAY_MS);
     }
   }

@@ -11,6 +11,7 @@ import { LOG_MESSAGE_BYTES, type LogLine, sizeOfLine } from "../../protocol/jobs
 import type { LogOutput } from "./attempt_log.ts";
 import { appendLogMessages, type KeyedLogMessage, type LogAccess } from "./log_append.ts";
 import { LogLimit } from "./log_limit.ts";
+import { isOutage } from "../connection/outage_errors.ts";
 
 /** The size of the unacknowledged lines, with an estimate of the objects that hold them. */
 export const MAX_UNSENT_BYTES = 8 * 1024 * 1024;
@@ -180,8 +181,9 @@ export class LogWriter {
         const error = toTrilogError(thrown);
         if (isCausedByClosedClient(error)) return;
         // The lookup of the topic gives up sooner than a request to its partition.
-        const isOutage = error.retryable || ["unavailable", "outcome_unknown"].includes(error.code);
-        if (!isOutage || clock.monotonicMs() >= endMs) return this.warnAbout(topic, error.message);
+        if (!isOutage(error) || clock.monotonicMs() >= endMs) {
+          return this.warnAbout(topic, error.message);
+        }
         await sleep(clock, RETRY_DELAY_MS);
       }
     }
