@@ -240,13 +240,7 @@ export function deadJobs(
     await printResult(output, object, `${counted(jobs, "job")} ${outcomeText}`);
     if (cleanedUp > 0) printError(output.terminal, `warning: ${cleanedUpWarning(cleanedUp)}`);
     if (reported > 0) {
-      const warning = reportedWarning(
-        reported,
-        "retried",
-        false,
-        "trilog job retry --skip-reported",
-      );
-      printError(output.terminal, `warning: ${warning}`);
+      printError(output.terminal, `warning: ${reportedWarning(reported, "retried")}`);
     }
     const described = flags.revive && jobs > 0
       ? await client.jobs(group).describe().catch(ignoreBecause("it only serves a hint", null))

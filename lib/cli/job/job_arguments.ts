@@ -52,6 +52,7 @@ export function jobCommand(subcommand: Subcommand, group: string, address: strin
 export const skipReportedFlag = {
   skipReported: {
     type: "boolean",
-    help: "leave out the dead children whose parents already know that they failed",
+    default: "true",
+    help: "let a filter leave out the dead children whose parents already know that they failed",
   },
 } as const;

@@ -100,14 +100,8 @@ function rerunMatching({ flags, args: { group }, terminal, json }: RerunInvocati
     ) {
       printError(terminal, `warning: ${warning}`);
     }
-    if (report.reported) {
-      const warning = reportedWarning(
-        report.reported,
-        "run again",
-        skipReported,
-        "--skip-reported",
-      );
-      printError(terminal, `warning: ${warning}`);
+    if (report.reported && skipReported) {
+      printError(terminal, `warning: ${reportedWarning(report.reported, "run again")}`);
     }
     return 0;
   });

@@ -239,7 +239,11 @@ async function statusOf(
 export function retryJobs(
   invocation: Invocation<FlagValues<typeof retryFlags>, JobArgs>,
 ): Promise<number> {
-  const { skipReported, since, until, endedSince, endedUntil } = invocation.flags;
+  const { since, until, endedSince, endedUntil } = invocation.flags;
+  // The default applies only to filters.
+  const skipReported = "skipReported" in invocation.rawFlags
+    ? invocation.flags.skipReported
+    : undefined;
   const hasTimes = (since ?? until ?? endedSince ?? endedUntil) !== undefined;
   const times = hasTimes ? { since, until, endedSince, endedUntil } : null;
   return changeJobs("retry", invocation, { skipReported }, times);
@@ -316,7 +320,6 @@ function changeJobs(
         onWarning: keepingPhrases((warning) => received.push(warning)),
       },
       {
-        skipReportedName: "--skip-reported",
         onMissingErrors: (warning) => missingErrorsIndex = received.push(warning) - 1,
       },
     );

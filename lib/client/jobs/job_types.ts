@@ -167,7 +167,7 @@ export interface JobRetryOptions {
   readonly includeMissingErrors?: boolean | undefined;
   /**
    * Whether a retry leaves out the dead children whose parents already know that they failed, and may
-   * have compensated for them. It defaults to false.
+   * have compensated for them. It defaults to true for a filter, and to false for an address or an id.
    */
   readonly skipReported?: boolean | undefined;
   /**

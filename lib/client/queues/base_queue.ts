@@ -259,8 +259,8 @@ export class BaseQueue<
       if (!isJobReference(jobs)) {
         requireDefinedConditions(jobs);
         const report = await rerunJobs(client, name, jobs, options);
-        if (report.reported && !options.skipReported) {
-          (client.warn ?? printWarning)(reportedWarning(report.reported, "run again", false));
+        if (report.reported && options.skipReported !== false) {
+          (client.warn ?? printWarning)(reportedWarning(report.reported, "run again"));
         }
         return report;
       }

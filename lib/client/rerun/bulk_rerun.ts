@@ -177,7 +177,7 @@ class BulkRerun {
       if (reason !== null || await this.settleIfRepeated(job, filter)) continue;
       if (isReportedChild(job)) {
         this.reported += 1;
-        if (this.options.skipReported) continue;
+        if (this.options.skipReported !== false) continue;
       }
       this.choose(job);
       if ((totalBytes += sizeOf(job)) > this.periodBytes) jobs = null;

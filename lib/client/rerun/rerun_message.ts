@@ -41,7 +41,7 @@ export const RERUN_OPTIONS = ["tag", "cancelOriginals", "skipReported"];
 export function tagOf(options: RerunOptions, newRequestId: () => string): string {
   requireKnownOptions(options, RERUN_OPTIONS);
   flagOption("cancelOriginals", options.cancelOriginals ?? false);
-  flagOption("skipReported", options.skipReported ?? false);
+  flagOption("skipReported", options.skipReported ?? true);
   const { tag = hexOf(idHashOf(newRequestId())).slice(0, 12) } = options;
   if (typeof tag === "string" && RERUN_TAG.test(tag)) return tag;
   const reason = "a tag has 1 to 40 letters, digits, dashes or underscores";

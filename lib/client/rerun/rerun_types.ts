@@ -17,7 +17,7 @@ export interface RerunOptions {
   readonly cancelOriginals?: boolean | undefined;
   /**
    * Whether a filter leaves out the dead children whose parents already know that they failed, and
-   * may have compensated for them. Defaults to false.
+   * may have compensated for them. Defaults to true.
    */
   readonly skipReported?: boolean | undefined;
 }
@@ -96,8 +96,8 @@ export interface RerunReport {
   /** The dead originals that were not cancelled, by reason. `rerun` always sets it. */
   readonly stillDead?: readonly StillDeadJobs[];
   /**
-   * The number of matching children whose parents already knew that they had failed. With `skipReported`
-   * they were left out, and otherwise run again. It is absent if there were none.
+   * The number of matching children whose parents already knew that they had failed. They
+   * were left out, unless `skipReported` is false. It is absent if there were none.
    */
   readonly reported?: number;
   /** The jobs that were not run again, by reason. */

@@ -123,9 +123,9 @@ export interface WaitForOptions {
   /** The time after which the wait ends without a signal. By default it has no limit. */
   readonly timeoutMs?: number | undefined;
   /**
-   * Whether the job refuses these signals with `job_finished` once the wait has timed out, so that
-   * none is accepted and then never consumed. A later wait for them, or a restart, accepts them
-   * again.
+   * Whether a signal that arrives after the timeout fails with `job_finished`, unless the job's next
+   * wait accepts it. It defaults to true, except for a timeout of 0. Pass false if the job sleeps or
+   * waits for something else before it waits for these signals again.
    */
   readonly refuseLate?: boolean | undefined;
 }

@@ -55,7 +55,7 @@ export function sleepUntilFields(name: string, time: Date | number): WaitFields 
 
 export function signalFields(name: string, options: WaitForOptions): WaitFields {
   requireKnownOptions(options, ["signals", "timeoutMs", "refuseLate"]);
-  const { signals = [name], timeoutMs, refuseLate = false } = options;
+  const { signals = [name], timeoutMs, refuseLate = timeoutMs !== 0 } = options;
   const isValid = Array.isArray(signals) && signals.length > 0 &&
     signals.every((signal) => problemOfStepName(signal) === null);
   if (!isValid) throw invalidCall("begin wait", name, "its signals are not a list of valid names");

@@ -362,13 +362,13 @@ class Job(BaseJob[Input]):
         *,
         signals: Iterable[str] | None = None,
         timeout: Duration | None = None,
-        refuse_late: bool = False,
+        refuse_late: bool | None = None,
     ) -> Signal | None:
         """Waits for one of `signals`, by default the one called `name`. A timeout gives None.
 
-        With `refuse_late`, the job refuses these signals with `job_finished` once the wait has
-        timed out, so that none is accepted and then never consumed. A later wait for them, or a
-        restart, accepts them again.
+        A signal that arrives after the timeout fails with `job_finished`, unless the job's next
+        wait accepts it. If the job sleeps or waits for something else before it waits for these
+        signals again, pass `refuse_late=False`, which is the default only for a timeout of 0.
         """
         return waits.signal_of(self._wait(waits.wait_for(name, signals, timeout, refuse_late)))
 
@@ -631,7 +631,7 @@ class AsyncJob(BaseJob[Input]):
         *,
         signals: Iterable[str] | None = None,
         timeout: Duration | None = None,
-        refuse_late: bool = False,
+        refuse_late: bool | None = None,
     ) -> Signal | None:
         """See `Job.wait_for`."""
         return waits.signal_of(

@@ -69,11 +69,12 @@ class RerunReport:
     reported: int = 0
 
 
-def switches(**given: bool) -> Fields:
+def switches(**given: bool | None) -> Fields:
+    """Omits the options that are None, for which the server has a default."""
     for name, value in given.items():
-        if not isinstance(value, bool):
+        if not isinstance(value, bool | None):
             raise invalid(f"use option {name}", "it is neither True nor False")
-    return given
+    return {name: value for name, value in given.items() if value is not None}
 
 
 def require_conditions(action: str, conditions: Mapping[str, object]) -> None:

@@ -40,7 +40,7 @@ for (const how of ["default", "option"]) {
     }));
 }
 
-Deno.test("a repair by a filter counts the children whose parents know of their deaths, or skips them", () =>
+Deno.test("a repair by a filter skips the children whose parents know of their deaths, and says so", () =>
   smallScenario(async ({ client, wait, printed }) => {
     await using app = shop(client);
     await (await app.orders.add("refund")).result();
@@ -48,17 +48,17 @@ Deno.test("a repair by a filter counts the children whose parents know of their 
     await wait(1_000);
     const warnings = [];
     const onWarning = (warning) => warnings.push(warning);
-    assertEquals(await app.parcels.retry(DEAD, { onWarning }), 2);
+    assertEquals(await app.parcels.retry(DEAD, { onWarning, skipReported: false }), 2);
     await wait(1_000);
     app.release.isBad = false;
-    assertEquals(await app.parcels.retry(DEAD, { onWarning, skipReported: true }), 1);
-    assertMatch(warnings[0], /^1 dead child job was retried, although its parent .* skipReported$/);
-    assertMatch(warnings[1], /^1 dead child job was not retried, because its parent/);
-    const skipping = await app.parcels.rerun(DEAD, { skipReported: true });
-    assertEquals([skipping.added, skipping.reported, printed], [0, 1, []]);
-    const { added, reported } = await app.parcels.rerun(DEAD);
-    assertEquals([added, reported], [1, 1]);
-    assertMatch(printed[0], /1 dead child job was run again, although/);
+    assertEquals(await app.parcels.retry(DEAD, { onWarning }), 1);
+    assertEquals(warnings.length, 1);
+    assertMatch(warnings[0], /^1 dead child job was not retried, because its parent/);
+    const skipping = await app.parcels.rerun(DEAD);
+    assertEquals([skipping.added, skipping.reported], [0, 1]);
+    assertMatch(printed[0], /1 dead child job was not run again, because its parent/);
+    const { added, reported } = await app.parcels.rerun(DEAD, { skipReported: false });
+    assertEquals([added, reported, printed.length], [1, 1, 1]);
   }));
 
 Deno.test("a rerun by address that is repeated adds no second job", () =>
@@ -81,16 +81,24 @@ Deno.test("a rerun by address that is repeated adds no second job", () =>
     assertEquals((await app.orders.rerun({ id: "a" })).duplicate, false);
   }));
 
-Deno.test("group dead --revive counts the children whose parents know of their deaths", () =>
-  smallScenario(async ({ world, client, wait }) => {
-    await using app = shop(client);
-    await (await app.orders.add("refund")).result();
-    await app.parcels.add("not a child");
-    await wait(1_000);
-    const output = await run(world, "group dead parcels --revive");
-    assertMatch(output, /^2 jobs waiting again/m);
-    assertMatch(output, /^warning: 1 dead child job was retried, although .* --skip-reported$/m);
-  }));
+for (const command of ["group dead parcels --revive", "job retry parcels --state dead"]) {
+  Deno.test(`${command} skips a child whose parent has refunded, and its address retries it`, () =>
+    smallScenario(async ({ world, client, wait }) => {
+      await using app = shop(client);
+      await app.parcels.add("not a child");
+      await (await app.orders.add("refund")).result();
+      await app.parcels.add("not a child");
+      await wait(1_000);
+      app.release.isBad = false;
+      const output = await run(world, command);
+      assertMatch(output, /\b2 jobs\b/);
+      assertMatch(output, /^warning: 1 dead child job was not retried, because its parent/m);
+      await wait(1_000);
+      const { jobs: [child, ...others] } = await app.parcels.list(DEAD);
+      assertEquals(others, []);
+      assertMatch(await run(world, `job retry parcels ${child.address}`), /\b1 job\b/);
+    }));
+}
 
 Deno.test("a retry selects jobs by the times at which they were added and died", () =>
   smallScenario(async ({ client, wait }) => {

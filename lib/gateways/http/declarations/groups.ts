@@ -255,7 +255,7 @@ export const warnings = optional(list(text), "What the caller should know. It is
 
 export const skipReported = optional(
   flag,
-  "Leaves out the dead children whose parents already know that they failed.",
+  "Leaves out the dead children whose parents already know that they failed. It is the default for a filter.",
 );
 export const reported = optional(
   whole,

@@ -323,7 +323,7 @@ export const STEP_ROUTES = {
       signals: optional(list(stepName, MAX_SIGNALS), "The signals that end the wait."),
       refuse_late: optional(
         flag,
-        "Whether the job refuses the `signals` with `job_finished` once this wait has timed out. A later wait for them, or a restart, accepts them again.",
+        "Whether a signal that arrives after the timeout fails with `job_finished`, unless the job's next wait accepts it. It defaults to true, except for a timeout of 0.",
       ),
       children: optional(
         list(newChild, MAX_SENT_MESSAGES, 0),

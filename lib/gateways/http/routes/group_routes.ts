@@ -150,7 +150,7 @@ async function changeJobs(
     ...action === "cancel" &&
       { freeId: input.free_id, freeFinishedId: input.free_finished_id, force: input.force },
     ...action === "retry" && { skipReported: input.skip_reported },
-  }, { state: input.state, skipReportedName: "skip_reported" });
+  }, { state: input.state });
   const { count, freedIds, reported, cancelling, cleanedUp } = result;
   const isUnconditional = (input.address ?? input.id) !== undefined && input.state === undefined;
   if (action === "retry" && count + reported + cleanedUp === 0 && isUnconditional) {

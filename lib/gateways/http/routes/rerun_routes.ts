@@ -16,7 +16,7 @@ export function rerunHandlers(client: ApiClient): Handlers<typeof RERUN_ROUTES> 
     async "POST /groups/{group}/rerun"(exchange, { group, address, id, tag, ...given }) {
       const asCaller = callerClient(client, exchange);
       const filter = searchFilterOf(client, exchange, given);
-      const { cancel_originals: cancelOriginals, skip_reported: skipReported = false } = given;
+      const { cancel_originals: cancelOriginals, skip_reported: skipReported = true } = given;
       const options = { tag, cancelOriginals, skipReported };
       if ((address ?? id) !== undefined) {
         const rerun = await rerunJob(asCaller, group, address ?? { id: id! }, options, filter);
@@ -39,8 +39,8 @@ export function rerunHandlers(client: ApiClient): Handlers<typeof RERUN_ROUTES> 
         filter,
         options,
       );
-      const warning = counts.reported &&
-        reportedWarning(counts.reported, "run again", skipReported, "skip_reported");
+      const warning = skipReported && counts.reported &&
+        reportedWarning(counts.reported, "run again");
       return success({
         ...counts,
         ...warning && { warnings: [warning] },

@@ -104,7 +104,7 @@ function writeHandlers(client: ApiClient): Pick<StepHandlers, WriteRoute> {
         forMs: optionalMs(input.seconds) ?? null,
         untilMs: input.until_ms ?? null,
         signals: signals ?? [],
-        refuseLate: input.refuse_late ?? false,
+        refuseLate: input.refuse_late ?? input.seconds !== 0,
         repairable: input.repairable ?? false,
         reportsPermanent: input.report_permanent ?? false,
         messages: children?.map((one) => sentMessageOf(one, client.clock.wallMs(), true)) ?? [],

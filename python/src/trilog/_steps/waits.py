@@ -4,7 +4,7 @@ import itertools
 import math
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import datetime, timedelta, timedelta
 from typing import Any
 
 from .._errors import TrilogError, invalid
@@ -56,7 +56,7 @@ def sleep_until(name: str, moment: datetime) -> Wait:
 
 
 def wait_for(
-    name: str, signals: Iterable[str] | None, timeout: Duration | None, refuse_late: bool
+    name: str, signals: Iterable[str] | None, timeout: Duration | None, refuse_late: bool | None
 ) -> Wait:
     def fields() -> Fields:
         names = [name] if signals is None else list(signals)
@@ -65,9 +65,10 @@ def wait_for(
                 f"begin wait {name!r}",
                 'its signals are not a list of names. Give at least one, as in ["paid"]',
             )
-        if not isinstance(refuse_late, bool):
+        if not isinstance(refuse_late, bool | None):
             raise invalid(f"begin wait {name!r}", "refuse_late is neither True nor False")
-        return {"signals": names, **_timeout(timeout), "refuse_late": refuse_late}
+        refuses = timeout not in (0, timedelta()) if refuse_late is None else refuse_late
+        return {"signals": names, **_timeout(timeout), "refuse_late": refuses}
 
     return Wait(name, "signal", fields)
 

@@ -45,7 +45,7 @@ export function SkipReportedChoice() {
 
 /** Divides the values of a form into the chosen queues and the request fields of its other choice. */
 export function queuesAndFieldsOf({ [SKIP_REPORTED]: skipsReported, ...queues }) {
-  return [Object.keys(queues), skipsReported ? { skip_reported: true } : {}];
+  return [Object.keys(queues), { skip_reported: Boolean(skipsReported) }];
 }
 
 function ForceChoice() {
@@ -91,7 +91,7 @@ export function BulkDialog({ group, verb, filter, count, hasSteps, perform, clos
   const run = async ({ freeId, force, includeMissingErrors, [SKIP_REPORTED]: skipsReported }) => {
     const response = await changeJobs(group, verb, {
       ...filter,
-      ...(skipsReported ? { skip_reported: true } : {}),
+      ...(isRetry && state === "dead" ? { skip_reported: Boolean(skipsReported) } : {}),
       ...(freeId ? { free_id: true } : {}),
       ...(force ? { force: true } : {}),
       ...(includeMissingErrors ? { include_missing_errors: true } : {}),
