@@ -20,6 +20,10 @@ const ERROR_SUBCODES = [
   "no_majority_state",
   /** The command `isolate` has cut this node off from the one that it called. */
   "isolated",
+  /** The job's wait for a signal has timed out, and the job has not waited for it again. */
+  "late_signal",
+  /** The job's wait for a signal has timed out, and the job may still wait for it again. */
+  "undecided_signal",
 ] as const;
 
 export type ErrorSubcode = typeof ERROR_SUBCODES[number];

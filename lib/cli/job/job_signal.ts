@@ -23,7 +23,7 @@ export const signalFlags = {
   signalId: {
     type: "string",
     placeholder: "ID",
-    help: "queue the signal behind those of its name, and ignore a repetition of this id",
+    help: "ignore a repetition of the signal with this id",
   },
   ...idFlag,
   ...queueFlags,

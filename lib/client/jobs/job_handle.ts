@@ -158,8 +158,10 @@ export class JobHandle<Result = unknown> {
 
   /**
    * Sends a signal with any JSON value of up to 64 KiB, and resolves when it is durable. The job need
-   * not be waiting yet. Without an `id`, it resolves with false and stores nothing if the job has a
-   * signal of this name that no wait has consumed. Rejects with `job_finished` if the job is finished.
+   * not be waiting yet, and signals with one name queue up. It rejects with `job_finished` if the job
+   * is finished, or if its wait has timed out and its next wait does not accept the signal. If the job
+   * has not decided that after 15 seconds, it rejects with `unavailable`, and stores nothing. It
+   * resolves with true, except for a `trilog-wake` that finds another one pending.
    */
   async signal(name: string, value?: unknown, options: SignalOptions = {}): Promise<boolean> {
     requireKnownOptions(options, ["id"]);

@@ -39,8 +39,9 @@ const SHOWN_VALUE_BYTES = 1024 * 1024;
 /** The timeout allows for a change of the coordinator's leader. */
 const REQUEST_TIMEOUT_MS = 15_000;
 
-const LATE_REASON = "the job's wait for that signal has timed out, and was set to refuse late " +
-  "signals";
+const LATE_REASON = "it is late, because the job's wait for that signal has timed out";
+const UNDECIDED_REASON = "the job's wait for that signal has timed out, and the job has neither " +
+  "ended nor begun its next wait. Nothing was stored, so send it again";
 
 export interface SignalToSend {
   readonly name: string;
@@ -50,12 +51,16 @@ export interface SignalToSend {
   readonly signalId?: string | null;
 }
 
-/** Returns false if the job has a signal of that name that it has not consumed yet. */
+/**
+ * Returns false for a second pending wake signal, and at feature level 9 for a second signal of any
+ * name without an id. A late signal waits up to `holdMs` for the job's next wait.
+ */
 export async function sendSignal(
-  access: Access,
+  access: Access & Pick<PartitionRequests, "clock">,
   group: string,
   { address, id, createGroup }: JobTarget,
   signal: SignalToSend,
+  holdMs: number = REQUEST_TIMEOUT_MS,
 ): Promise<boolean> {
   const { signalId = null } = signal;
   const problem = problemOfStepName(signal.name) ??
@@ -73,10 +78,13 @@ export async function sendSignal(
         throw isCoordinatorTopicMissing(thrown) ? noSuchWorkGroup(group) : thrown;
       },
     );
-  const { job, outcome, isLate } = await send().catch(async (thrown) => {
+  const deadlineMs = access.clock.monotonicMs() + holdMs;
+  let response = await send().catch(async (thrown) => {
     if (toTrilogError(thrown).code !== "no_such_group" || !await createGroup?.()) throw thrown;
     return await send();
   });
+  while (response.isUndecided && access.clock.monotonicMs() < deadlineMs) response = await send();
+  const { job, outcome, isLate, isUndecided } = response;
   if (outcome === "stored") return true;
   if (outcome === "duplicate" && !isLost) return false;
   const label = address === null ? visible(id!) : formatJobAddress(address);
@@ -88,11 +96,18 @@ export async function sendSignal(
       "to repeat";
     throw new TrilogError("outcome_unknown", `${action}: ${reason}`);
   }
+  if (isUndecided) {
+    const subcode = "undecided_signal";
+    const error = new TrilogError("unavailable", `${action}: ${UNDECIDED_REASON}`, { subcode });
+    throw isLost ? refusalAfterLostAttempt(error) : error;
+  }
   const causes = "It was never added, or is no longer remembered";
   const reason = sentence`${groupNoun(group)} knows no such job. ${causes}`;
   const refusal = job === null
     ? new TrilogError("no_such_job", sentence`${action}: ${reason}`)
-    : new TrilogError("job_finished", `${action}: ${isLate ? LATE_REASON : "it is finished"}`);
+    : new TrilogError("job_finished", `${action}: ${isLate ? LATE_REASON : "it is finished"}`, {
+      subcode: isLate ? "late_signal" : undefined,
+    });
   // A delayed attempt may still reach a job that is added under this id, or a later wait.
   throw isLost && (address === null || isLate) ? refusalAfterLostAttempt(refusal) : refusal;
 }

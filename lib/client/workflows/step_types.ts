@@ -74,8 +74,8 @@ export interface SendAtEndOptions extends Omit<SendOptions, "delayMs" | "expires
 /** The options of a signal. */
 export interface SignalOptions {
   /**
-   * With an id, such as that of a webhook, the signal queues behind those of its name. A job
-   * remembers its last 1,000 ids, and a signal with the same name and id succeeds without an effect.
+   * An id, such as that of a webhook, makes the call safe to repeat. A signal with the name and the id
+   * of one of the job's last 1,000 signals succeeds without an effect.
    */
   readonly id?: string | undefined;
 }

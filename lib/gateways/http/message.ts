@@ -166,10 +166,13 @@ export function failureEvent({ code, message }: TrilogError): string {
 }
 
 /**
- * Returns the field `cause` if a full disk has refused a write until its time ran out. The code of
- * that failure is `unavailable`, on which programs retry.
+ * Returns the field `cause` for a late signal, and if a full disk has refused a write until its time
+ * ran out. The code of that failure is `unavailable`, on which programs retry.
  */
 export function causeField(error: TrilogError): JsonFields {
+  const { subcode, outcomeUnknown } = error;
+  const isLate = subcode === "late_signal" || subcode === "undecided_signal";
+  if (isLate && !outcomeUnknown) return { cause: subcode };
   const { code } = unwrapDiskFull(error);
   return code === error.code ? {} : { cause: code };
 }

@@ -3,6 +3,7 @@
  * `../../coordinator/workflows/DESIGN.md` defines the terms.
  */
 
+import { QUEUED_SIGNALS_LEVEL } from "../../base/levels.ts";
 import { utf8Length } from "../../base/encoding/bytes.ts";
 import * as t from "../../base/encoding/codec.ts";
 import {
@@ -257,15 +258,17 @@ export const signalJobMethod = method("groups.signal_job", {
   value: t.nullable(t.text),
   /** A retry with the same id gets the same response, even if a wait has consumed the signal. */
   requestId: t.token,
-  /** With an id, a signal queues behind those of its name, and its repetition has no effect. */
+  /** A signal that repeats the name and the id of an earlier one has no effect. */
   signalId: t.since(WORKFLOW_VERSIONS_LEVEL, t.nullable(t.text), null),
 }, {
   /** The job, or null if the group has no such job. */
   job: t.nullable(pinnedAddress),
-  /** It is `duplicate` if the job has a signal of this name that it has not consumed yet. */
+  /** It is `duplicate` for a second pending wake signal, and at level 9 for any such signal without an id. */
   outcome: t.word("stored", "duplicate", "finished"),
-  /** With `finished`, whether the job is still unfinished, and a wait with `refuseLate` has refused. */
+  /** With `finished`, whether a wait that has timed out is the reason for the refusal. */
   isLate: t.since(LATE_SIGNALS_LEVEL, t.flag, false),
+  /** With `isLate`, whether the job is between two waits, so that a repetition may be stored. */
+  isUndecided: t.since(QUEUED_SIGNALS_LEVEL, t.flag, false),
 });
 export type SignalRequest = RequestOf<typeof signalJobMethod>;
 

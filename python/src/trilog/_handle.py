@@ -307,11 +307,15 @@ class JobHandle(_Handle, Generic[Output]):
             yield status
 
     def signal(self, name: str, value: object = None, *, id: str | None = None) -> bool:
-        """Sends a signal. Returns False if the job has one of this name that it has not used.
+        """Sends a signal. The job need not be waiting yet, and signals with one name queue up.
 
-        With an `id`, such as that of a webhook, the signal instead queues behind those of its name.
-        A job remembers its last 1,000 ids, and a signal with the same name and id succeeds without
-        an effect.
+        It raises `job_finished` if the job is finished, or if its wait has timed out and its next
+        wait does not accept the signal. If the job has not decided that within the client's
+        timeout, it raises `unavailable`, and stores nothing. It returns True, except for a
+        `trilog-wake` that finds another one pending.
+
+        An `id`, such as that of a webhook, makes the call safe to repeat. A signal with the name
+        and the id of one of the job's last 1,000 signals succeeds without an effect.
         """
         return self._run(self._signal(name, value, id))
 

@@ -10,7 +10,7 @@ import { failure } from "../jobs/results/scenario.ts";
 import { leaderOf } from "./backup_world.ts";
 import { QUIET, releaseScenario } from "./releases.ts";
 
-const ITEMS = { signals: ["item"], timeoutMs: 5_000, refuseLate: true };
+const ITEMS = { signals: ["item"], timeoutMs: 5_000 };
 const LATE = ["job_finished", "wait for that signal has timed out"] as const;
 
 async function collect(job, prefix = "item", options = ITEMS) {
@@ -51,6 +51,78 @@ Deno.test("a signal is accepted after the deadline until a worker has stored the
     await job.signal("item", "tea");
     await deploy(1, (job) => collect(job));
     assertEquals(await job.result(), ["tea"]);
+  }));
+
+/** Waits for "paid" for five seconds, and then spends `busyMs` in a step before `next`. */
+function unpaid(wait, busyMs, next) {
+  return async (job) => {
+    await job.waitFor("paid", { timeoutMs: 5_000 });
+    await job.step("remind", () => wait(busyMs));
+    return await next(job);
+  };
+}
+
+const AFTER_THE_TIMEOUT = {
+  "waits again": [(job) => job.waitFor("again", { signals: ["paid"] }), true],
+  restarts: [(job) => job.restart(1), true],
+  ends: [() => "cancelled", false],
+  sleeps: [(job) => job.sleep("grace", 60_000), false],
+  dies: [() => Promise.reject(new PermanentError("unpaid")), false],
+};
+
+for (const [name, [next, isAccepted]] of Object.entries(AFTER_THE_TIMEOUT)) {
+  for (const busyMs of [600, 8_000]) {
+    Deno.test(`a late signal is held for ${busyMs} ms until its job ${name}`, () =>
+      releaseScenario(async ({ orders, deploy, wait }) => {
+        const handler = unpaid(wait, busyMs, next);
+        await deploy(1, (job) => job.restarts > 0 ? job.waitFor("paid") : handler(job));
+        const job = await orders.add(1);
+        while (!(await job.timeline()).steps[0]?.endedAtMs) await wait(100);
+        if (!isAccepted) return await failure(job.signal("paid", 5), ...LATE);
+        assertEquals(await job.signal("paid", 5), true);
+        assertEquals(await job.result(), { name: "paid", value: 5 });
+      }));
+  }
+}
+
+Deno.test("a late signal whose job stays busy fails as unavailable, and is not stored", () =>
+  releaseScenario(async ({ orders, deploy, wait }) => {
+    const again = (job) => job.waitFor("again", { signals: ["paid"], timeoutMs: 1_000 });
+    await deploy(1, unpaid(wait, 25_000, again));
+    const job = await orders.add(1);
+    await wait(7_000);
+    const { retryable } = await failure(job.signal("paid"), "unavailable", "Nothing was stored");
+    assertEquals([retryable, await job.result()], [true, null]);
+  }));
+
+Deno.test("a poll accepts later signals, and a timeout that has shrunk to 0 does not", () =>
+  releaseScenario(async ({ client, orders, deploy, wait }) => {
+    const deadlineMs = client.clock.wallMs() + 8_000;
+    await deploy(1, async (job) => {
+      await job.waitFor("polled", { timeoutMs: 0 });
+      await job.waitFor("paid", { timeoutMs: Math.max(0, deadlineMs - client.clock.wallMs()) });
+      await job.waitFor("saved");
+    });
+    const job = await orders.add(1);
+    await wait(12_000);
+    assertEquals(await job.signal("polled"), true);
+    await failure(job.signal("paid"), ...LATE);
+  }));
+
+Deno.test("signals with one name queue up, and a second wake signal does not", () =>
+  releaseScenario(async ({ orders, deploy, wait }) => {
+    const job = await orders.add(1);
+    await deploy(1, async (job) => {
+      await job.waitFor("go");
+      await job.sleep("first", 3_600_000);
+      return await collect(job);
+    });
+    await wait(1_000);
+    const sent = [];
+    for (const item of ["tea", "tea", "rice"]) sent.push(await job.signal("item", item));
+    for (const name of ["trilog-wake", "trilog-wake", "go"]) sent.push(await job.signal(name));
+    assertEquals(sent, [true, true, true, true, false, true]);
+    assertEquals(await job.result(), ["tea", "tea", "rice"]);
   }));
 
 for (const reopening of ["a later wait", "a restart"]) {

@@ -112,7 +112,7 @@ export const storedContent = {
 
 export const failureCause = optional(
   text,
-  "It is `disk_full` if a full disk is the reason for the code `unavailable`.",
+  "With `unavailable`, it is `disk_full` for a full disk, and `undecided_signal` for a late signal whose job may still wait for it again. With `job_finished`, it is `late_signal` if the job's wait has timed out.",
 );
 
 /** The fields that every result of a batch has. */

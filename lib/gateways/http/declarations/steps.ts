@@ -366,7 +366,7 @@ export const STEP_ROUTES = {
       value: optional(givenJson, "Any JSON value of up to 64 KiB."),
       signal_id: optional(
         text,
-        "With an id, the signal queues behind those of its name, and its repetition has no effect.",
+        "A signal with the name and the id of one of the job's last 1,000 signals has no effect.",
       ),
       request_id: {
         ...requestId,
@@ -376,7 +376,7 @@ export const STEP_ROUTES = {
     answers: {
       stored: required(
         flag,
-        "False if there is no `signal_id`, and the job has a signal of this name that it has not consumed.",
+        "True, except for a `trilog-wake` that finds another one pending.",
       ),
     },
   },

@@ -28,6 +28,9 @@ import { pinnedTargetOf } from "./pinned_jobs.ts";
 import { pieceHandlers } from "./value_pieces.ts";
 import { NO_FIELDS } from "../../../client/workflows/step_requests.ts";
 
+/** A late signal is answered before the usual timeouts of HTTP clients, which then repeat it. */
+const SIGNAL_HOLD_MS = 4_000;
+
 interface StepInput {
   readonly group: string;
   readonly job: string;
@@ -131,9 +134,8 @@ export function stepHandlers(client: ApiClient): StepHandlers {
         callerClient(client, exchange),
         pinnedTargetOf(exchange, address, id),
       ];
-      return success({
-        stored: await sendSignal(asCaller, group, target, { name, value, requestId, signalId }),
-      });
+      const signal = { name, value, requestId, signalId };
+      return success({ stored: await sendSignal(asCaller, group, target, signal, SIGNAL_HOLD_MS) });
     },
     async "GET /groups/{group}/job/timeline"(exchange, { group, address, id }) {
       const asCaller = callerClient(client, exchange);
