@@ -46,7 +46,7 @@ async function fulfil(job: QueueJob<Order>): Promise<string> {
   };
 
   const signals = ["approved", "refused"];
-  const answer = await job.waitFor("review", { signals, timeoutMs: 3 * DAY_MS, refuseLate: true });
+  const answer = await job.waitFor("review", { signals, timeoutMs: 3 * DAY_MS });
   if (answer?.name !== "approved") return await refund(answer?.name ?? "not reviewed in time");
 
   const packed = await job.children("pack", items.map((item) => packing.child(item)));

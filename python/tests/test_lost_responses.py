@@ -331,13 +331,19 @@ def test_a_refusal_after_a_lost_response_does_not_say_that_nothing_was_stored(pr
 def test_a_signal_that_a_delayed_attempt_may_still_store_has_an_unknown_outcome(proxy, name):
     queue = trilog.Client(proxy.address).queue(name)
     job = queue.add(1)
-    assert job.signal("go")
 
-    for handle in (job, queue.job(id="absent")):
-        proxy.rules["POST signal"] = lambda body, forward: proxy.rules.clear()
-        with fails_with("outcome_unknown", "An earlier attempt may still arrive"):
-            handle.signal("go")
-    assert not job.signal("go")
+    proxy.rules["POST signal"] = lambda body, forward: proxy.rules.clear()
+    with fails_with("outcome_unknown", "An earlier attempt may still arrive"):
+        queue.job(id="absent").signal("go")
+
+    def lose(body, forward):
+        proxy.rules.clear()
+        forward()
+
+    assert job.signal("go", 1)
+    proxy.rules["POST signal"] = lose
+    assert job.signal("go", 2)
+    assert [signal["value"] for signal in job.timeline()["signals"]] == [1, 2]
 
 
 def test_the_deletion_of_a_schedule_whose_response_is_lost_has_an_unknown_outcome(proxy, name):

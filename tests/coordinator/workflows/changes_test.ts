@@ -44,21 +44,22 @@ function delayNextSignal(client) {
   return () => askLeader(...delayed);
 }
 
-Deno.test("a second signal whose delayed attempt may still be stored has an unknown outcome", () =>
+Deno.test("a second signal is stored once, although its first attempt arrives after a wait has consumed it", () =>
   scenario(async ({ client }) => {
     const queue = client.queue("q", { steps: true });
     const job = await queue.add(0);
     await job.signal("go", 1);
     const deliver = delayNextSignal(client);
-    await failure(job.signal("go", 2), "outcome_unknown");
-    assertEquals(await job.signal("go", 3), false);
+    assertEquals(await job.signal("go", 2), true);
     const worker = queue.process(async (job) => [
       (await job.waitFor("go")).value,
       (await job.waitFor("again", { signals: ["go"] })).value,
+      (await job.waitFor("last", { signals: ["go"] })).value,
     ]);
     await untilState(job, "suspended");
     await deliver();
-    assertEquals(await job.result(), [1, 2]);
+    await job.signal("go", 3);
+    assertEquals(await job.result(), [1, 2, 3]);
     await worker.stop();
   }));
 
@@ -172,8 +173,8 @@ Deno.test("a signal that a deployment has added to a wait wakes a job that is al
     const worker = queue.process((job) => (runs += 1) && job.waitFor("review", { signals }));
     const job = await queue.add(0);
     await untilState(job, "suspended");
-    for (const isStored of [true, false]) {
-      assertEquals(await job.signal("other"), isStored);
+    for (const value of [1, 2]) {
+      assertEquals(await job.signal("other", value), true);
       await wait(500);
     }
     const runsBefore = runs;

@@ -85,7 +85,7 @@ Deno.test("a signal may precede its wait, is consumed by it, and finds a job who
   scenario(async ({ client, wait }) => {
     const queue = client.queue("q", { steps: true });
     const job = await queue.add(1, { id: "order", uniqueForMs: 1_000 });
-    assertEquals([await job.signal("yes", 1), await job.signal("yes", 2)], [true, false]);
+    assertEquals(await job.signal("yes", 1), true);
     const worker = queue.process(async (job) => [
       await job.waitFor("first", { signals: ["no", "yes"], timeoutMs: DAY_MS }),
       await job.waitFor("brief", { signals: ["yes"], timeoutMs: 100 }),

@@ -66,7 +66,7 @@ async function repair(shop: Shop, good: RunningProcess): Promise<void> {
   await bad.terminate();
   await shop.worker();
   for (const { name } of [...queues, ...queues]) {
-    await shop.run("job", "retry", name, "--state", "dead", "--error", "a bug", "--skip-reported");
+    await shop.run("job", "retry", name, "--state", "dead", "--error", "a bug");
   }
   await shop.assertEffects("repaired", jobs);
   shop.assertCalls("repaired");

@@ -4,7 +4,7 @@ import itertools
 import math
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
-from datetime import datetime, timedelta, timedelta
+from datetime import datetime, timedelta
 from typing import Any
 
 from .._errors import TrilogError, invalid
