@@ -1,5 +1,7 @@
 /** This module builds the metadata for clients and the status of the cluster for operators. */
 
+import { MAX_STEP_MS } from "../consensus/multiraft/time/log_clock.ts";
+import type { ClusterDate } from "../protocol/metadata.ts";
 import { ignoreBecause } from "../base/async/ignored_failures.ts";
 import type { ResponseThrottle } from "../base/load/response_throttle.ts";
 import { isValidName } from "../base/limits.ts";
@@ -87,14 +89,27 @@ export class ClusterViews {
     await this.options.leadership.barrier(call, consistency);
     const { machine, responseThrottle } = this.options;
     if (machine.state.version < knownVersion) this.warnOfNewerClient(knownVersion, call);
-    if (machine.state.version <= knownVersion) return { metadata: null, changedTopics: null };
+    if (machine.state.version <= knownVersion) {
+      return { metadata: null, changedTopics: null, date: this.date() };
+    }
     const changes = () => machine.state.topicChanges.since(changesSince);
     if (this.partitionsOf(topics.concat(changes() ?? [])) > MAX_CHEAP_PARTITIONS) {
       await responseThrottle.acquire(call);
     }
     // More topics may have changed during the wait.
     const changedTopics = changes();
-    return { metadata: this.metadataOf(topics.concat(changedTopics ?? []), call), changedTopics };
+    const metadata = this.metadataOf(topics.concat(changedTopics ?? []), call);
+    return { metadata, changedTopics, date: this.date() };
+  }
+
+  /** The trusted time shows a jump forward, and the log's time a jump back. */
+  private date(): ClusterDate | null {
+    const { replica } = this.options.node;
+    if (replica === null || replica.time.awaitsConfirmation) return null;
+    const wallMs = Math.floor(replica.time.wallMs());
+    const withoutJumpsMs = [replica.time.trustedMs(), replica.logTimeMs()].map(Math.floor)
+      .filter((timeMs) => Math.abs(timeMs - wallMs) > MAX_STEP_MS);
+    return { wallMs, withoutJumpsMs };
   }
 
   /** The only manager of a cluster has every version that was ever issued, unless its data is older. */

@@ -57,19 +57,19 @@ Deno.test("blank lines are skipped, and null fields count as absent", () => {
   assertEquals(read(absent), { key: null, value: utf8("a"), headers: [] });
 });
 
-Deno.test("unknown fields are ignored, with one warning for each name", () => {
-  const warnings: string[] = [];
-  const reader = jsonReader({ headers: [] }, (warning) => warnings.push(warning.split(";")[0]));
-  const read = (more: object) => reader(utf8(JSON.stringify({ value: "a", ...more })));
-  for (const more of [{ offset: 1 }, { partitoin: 1, id: 7 }, { id: 8 }, { timestamp: 1, id: 9 }]) {
-    assertEquals(read(more), { key: null, value: utf8("a"), headers: [] });
+Deno.test("a field is refused unless `consume --json` prints it", () => {
+  const withField = (more: object) => read(JSON.stringify({ value: "a", ...more }));
+  const printed = { topic: "t", offset: 1, compression: "none" };
+  assertEquals(withField(printed), { key: null, value: utf8("a"), headers: [] });
+  const advice = {
+    partitoin: "Did you mean partition?",
+    timestamp: "Did you mean time?",
+    id: "Only a job has an id, so use --input jobs",
+    something: "A message may have value, key",
+  };
+  for (const [name, text] of Object.entries(advice)) {
+    assertThrows(() => withField({ [name]: 1 }), Error, `the field "${name}" is unknown. ${text}`);
   }
-  assertEquals(warnings, [
-    'ignoring the unknown fields "partitoin" (did you mean partition?), "id"',
-    'ignoring the unknown field "timestamp" (did you mean time?)',
-  ]);
-  for (let line = 0; line < 100; line += 1) read({ [`field ${line}`]: 1 });
-  assertEquals(warnings.length, 9, "ten names are reported at most");
 });
 
 Deno.test("a tab can be typed as a separator", () => {

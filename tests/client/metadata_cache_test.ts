@@ -4,6 +4,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { sleep } from "../../lib/base/time/clock.ts";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { Prng } from "../../lib/base/prng.ts";
+import { ClusterClock } from "../../lib/client/connection/cluster_clock.ts";
 import { MetadataCache } from "../../lib/client/connection/metadata_cache.ts";
 import {
   type ClusterMetadata,
@@ -60,10 +61,15 @@ class World {
         }
         const response = this.response(request as MetadataUpdateRequest) as Reply;
         await sleep(this.clock, this.delayMs);
-        return response;
+        return { ...response, date: null };
       },
     };
-    this.cache = new MetadataCache(this.clock, new Prng(2), managers, this.routing);
+    this.cache = new MetadataCache(
+      new ClusterClock(this.clock),
+      new Prng(2),
+      managers,
+      this.routing,
+    );
   }
 
   /** Returns the metadata, or null if it has not changed. */

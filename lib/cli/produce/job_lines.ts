@@ -20,7 +20,8 @@ import { ReceiptFile } from "../verify/deno_receipt_file.ts";
 import { receiptLine } from "../verify/receipts.ts";
 import { decodeLine, objectOf, type Schedule } from "./message_readers.ts";
 
-const FIELDS = ["value", "key", "headers", "id", "priority", "delay", "at", "ttl", "uniqueFor"];
+const BODIES = ["value", "text"];
+const FIELDS = [...BODIES, "key", "headers", "id", "priority", "delay", "at", "ttl", "uniqueFor"];
 
 /** What the flags set for the jobs that do not say otherwise. */
 export interface JobDefaults extends Schedule {
@@ -32,7 +33,7 @@ export interface JobDefaults extends Schedule {
 export function readJob(line: Uint8Array, defaults: JobDefaults, nowMs: number): EncodedJob | null {
   const text = decodeLine(line).trim();
   if (text === "") return null;
-  const fields = objectOf(text);
+  const fields = objectOf(text, BODIES);
   // A misspelt `delay` or `id` would run a job early or twice, so it is not ignored.
   const unknown = Object.keys(fields).find((name) => !FIELDS.includes(name));
   if (unknown !== undefined) {
@@ -58,13 +59,15 @@ export function readJob(line: Uint8Array, defaults: JobDefaults, nowMs: number):
     expiresInMs: duration("ttl") ?? defaults.ttlMs,
     uniqueForMs: duration("uniqueFor") ?? (id === undefined ? undefined : defaults.uniqueForMs),
   };
-  const value = typeof fields.value === "string" ? fields.value : exactValueOf(text);
-  return encodeJob(value, options as EnqueueOptions, nowMs);
+  return encodeJob(bodyOf(fields, text), options as EnqueueOptions, nowMs);
 }
 
-/** Returns a line's value as JSON whose keys keep their order, and whose numbers keep their digits. */
-function exactValueOf(line: string): Uint8Array {
-  return utf8(compactJson(partsOfJson(line).get("value")!));
+/** A value is stored as JSON whose keys keep their order, and whose numbers keep their digits. */
+function bodyOf(fields: Record<string, unknown>, line: string): string | Uint8Array {
+  if (!("text" in fields)) return utf8(compactJson(partsOfJson(line).get("value")!));
+  if ("value" in fields) throw invalid("it has both value and text");
+  if (typeof fields.text === "string" && fields.text.isWellFormed()) return fields.text;
+  throw invalid("its text is not a string of Unicode characters. Put JSON into the field value");
 }
 
 export interface JobLinesOptions extends ResultOutput {

@@ -92,35 +92,20 @@ export function separatorOf(flagValue: string): string {
  * The fields of a JSON message, as `trilog consume --json` prints them. Only `value` is required.
  */
 const FIELDS = ["value", "key", "headers", "partition", "time", "encoding"];
-/**
- * The fields that `trilog consume --json` prints but that do not apply to a new message. They are
- * ignored without a warning.
- */
+/** The fields that `trilog consume --json` prints but that do not apply to a new message. */
 const IGNORED_FIELDS = ["topic", "offset", "compression"];
 
 /**
- * The maximum number of unknown fields to warn about. Input whose field names vary would otherwise
- * cause a warning per line.
- */
-const MAX_UNKNOWN_FIELDS = 10;
-
-/**
  * Returns a reader that parses each line as an object with the {@link FIELDS}. A null field counts
- * as absent. Other fields are ignored, and `warn` is called once for each.
+ * as absent.
  */
-export function jsonReader(
-  common: CommonFields,
-  warn: (warning: string) => void = () => {},
-): MessageReader {
-  const reported = new Set<string>();
+export function jsonReader(common: CommonFields): MessageReader {
   return (line) => {
     const text = decodeLine(line).trim();
     if (text === "") return null;
     const { value, ...fields } = objectOf(text);
-    const unknown = unknownFields(fields).filter((name) => !reported.has(name))
-      .slice(0, MAX_UNKNOWN_FIELDS - reported.size);
-    for (const name of unknown) reported.add(name);
-    if (unknown.length > 0) warn(unknownFieldsWarning(unknown));
+    const [unknown] = unknownFields(fields);
+    if (unknown !== undefined) throw unreadableMessageError(describeUnknownField(unknown));
     const nonNullFields = Object.entries(fields).filter(([, field]) => field !== null);
     const { key = null, headers = [], partition, time, encoding } = Object.fromEntries(
       nonNullFields,
@@ -154,7 +139,8 @@ export function decodeLine(line: Uint8Array): string {
   }
 }
 
-export function objectOf(text: string): Record<string, unknown> {
+/** Returns the fields of a line, which must include one of `bodies`. */
+export function objectOf(text: string, bodies = ["value"]): Record<string, unknown> {
   let parsed: unknown;
   try {
     parsed = parseJson(text);
@@ -165,7 +151,7 @@ export function objectOf(text: string): Record<string, unknown> {
     const hint = Array.isArray(parsed) ? "; use jq -c '.[]' to convert a list into lines" : "";
     throw unreadableMessageError(`it is not an object with a value field${hint}`);
   }
-  if ("value" in parsed) return { ...parsed };
+  if (bodies.some((name) => name in parsed)) return { ...parsed };
   const misspelt = unknownFields(parsed).find((name) => intendedField(name) === "value");
   const hint = misspelt === undefined
     ? ""
@@ -188,15 +174,14 @@ function intendedField(name: string): string | null {
   return FIELDS.find((field) => letters(field) === letters(name)) ?? nearestWord(name, FIELDS);
 }
 
-function unknownFieldsWarning(names: readonly string[]): string {
-  const described = names.map((name) => {
-    const intended = intendedField(name);
-    return intended === null ? visible(name) : `${visible(name)} (did you mean ${intended}?)`;
-  });
-  const ignored = `ignoring the unknown field${names.length > 1 ? "s" : ""} ${
-    described.join(", ")
-  }`;
-  return `${ignored}; a message may have ${FIELDS.join(", ")}`;
+function describeUnknownField(name: string): string {
+  const intended = intendedField(name);
+  const advice = name === "id"
+    ? "Only a job has an id, so use --input jobs"
+    : intended === null
+    ? `A message may have ${FIELDS.join(", ")}`
+    : `Did you mean ${intended}?`;
+  return `the field ${visible(name)} is unknown. ${advice}`;
 }
 
 function parseTimestamp(field: unknown): number {

@@ -131,15 +131,13 @@ export function produceLines(
   }
   const schedule = scheduleOf(flags);
   if (flags.input === "jobs") return produceJobLines(flags, args.topic, { json, terminal, signal });
-  const readMessage = withSchedule(
-    readerOf(flags, terminal),
-    schedule,
-    () => clockOf(flags).wallMs(),
-  );
+  const readLine = readerOf(flags);
   return withClient(flags, async (client) => {
+    const { clock } = client;
+    const readMessage = withSchedule(readLine, schedule, () => clock.wallMs());
     const conflict = retentionConflict(
       await client.topic(args.topic),
-      delayOf(schedule, clockOf(flags).wallMs()),
+      delayOf(schedule, clock.wallMs()),
     );
     if (conflict !== null) printError(terminal, `warning: ${conflict}`);
     const limit = new TopicLimit(client, args.topic);
@@ -149,8 +147,8 @@ export function produceLines(
       const message = await readOnlyMessage(batches, toMessage, signal);
       const { id, uniqueFor: uniqueForMs = DEFAULT_UNIQUE_FOR_MS, timeout: deadlineMs, receipts } =
         flags;
-      const delayMs = delayOf(schedule, clockOf(flags).wallMs());
-      const dueAtMs = delayMs > 0 ? clockOf(flags).wallMs() + delayMs : 0;
+      const delayMs = delayOf(schedule, clock.wallMs());
+      const dueAtMs = delayMs > 0 ? clock.wallMs() + delayMs : 0;
       const options = { id, uniqueForMs, dueAtMs, deadlineMs, receipts };
       await produceUnique(client, args.topic, message, options, { terminal, json });
       return 0;
@@ -242,10 +240,7 @@ function inputOf(
 }
 
 /** Returns the reader for the input format that the flags select. */
-function readerOf(
-  { input, keySeparator, partition, header }: ProduceFlags,
-  terminal: Terminal,
-): MessageReader {
+function readerOf({ input, keySeparator, partition, header }: ProduceFlags): MessageReader {
   const headers = header.map(parseHeader);
   const common = { headers, ...(partition === undefined ? {} : { partition }) };
   if (!isJson(input)) {
@@ -253,8 +248,7 @@ function readerOf(
     const read = lineReader(separator, common);
     return isText(input) ? onlyText(read) : read;
   }
-  const warn = (warning: string) => printError(terminal, `warning: ${warning}`);
-  if (keySeparator === undefined) return jsonReader(common, warn);
+  if (keySeparator === undefined) return jsonReader(common);
   throw new TrilogError(
     "usage",
     "Cannot use --key-separator with --input json: put the key in each line's key field",

@@ -7,13 +7,13 @@
 
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { Backoff, type BackoffRange } from "../../base/async/backoff.ts";
-import type { Clock } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { isValidName, NAME_RULE } from "../../base/limits.ts";
 import type { Random } from "../../base/prng.ts";
 import { sentence } from "../../base/text/sentence.ts";
 import { topicNoun } from "../../protocol/nouns.ts";
 import { type Audience, inWordsOf } from "../application_wording.ts";
+import type { ClusterClock } from "./cluster_clock.ts";
 import type { Managers } from "./managers.ts";
 import {
   type ClusterMetadata,
@@ -22,6 +22,7 @@ import {
   metadataUpdateMethod,
   type TopicMetadata,
 } from "../../protocol/mod.ts";
+import type { MetadataUpdate, MetadataUpdateRequest } from "../../protocol/metadata.ts";
 import { leaderFirst, type Routing } from "./routing.ts";
 import { COORDINATOR_TOPIC } from "../../protocol/jobs/work.ts";
 import { missingTopicReason } from "./missing_topics.ts";
@@ -70,7 +71,7 @@ export class MetadataCache {
   private managersRefreshedAtMs = -Infinity;
 
   constructor(
-    private readonly clock: Clock,
+    private readonly clock: ClusterClock,
     random: Random,
     private readonly managers: Pick<Managers, "request" | "update">,
     private readonly routing: Routing,
@@ -120,7 +121,9 @@ export class MetadataCache {
    */
   async recentTopic(name: string, deadlineMs: number): Promise<TopicMetadata> {
     const topic = await this.topic(name, deadlineMs);
-    const isRecent = this.isRecentFor(this.clock.monotonicMs());
+    const { hasJumped } = this.clock;
+    if (hasJumped) this.requestRefresh();
+    const isRecent = !hasJumped && this.isRecentFor(this.clock.monotonicMs());
     if (isRecent || this.hasLastRefreshFailed || this.updating === null) return topic;
     await this.updating.catch(ignoreBecause("the cached metadata is used"));
     return await this.topic(name, deadlineMs);
@@ -255,7 +258,7 @@ export class MetadataCache {
   private async fetchTopicsInUse(consistency: Consistency, deadlineMs: number): Promise<Refresh> {
     const topics = [...this.topicsInUse];
     const request = { topics, consistency, knownVersion: this.knownVersion, changesSince: 0 };
-    const { metadata } = await this.managers.request(metadataUpdateMethod, request, deadlineMs);
+    const { metadata } = await this.requestUpdate(request, deadlineMs);
     if (metadata === null) return "unchanged";
     if (!this.applyMetadata(metadata, topics)) return "outdated";
     this.forgetDeleted(topics);
@@ -271,11 +274,7 @@ export class MetadataCache {
     const endMs = clock.monotonicMs() + deadlineMs;
     const topics = [...this.unfetched];
     const request = { topics, consistency, knownVersion, changesSince: routing.version };
-    const { metadata, changedTopics } = await managers.request(
-      metadataUpdateMethod,
-      request,
-      deadlineMs,
-    );
+    const { metadata, changedTopics } = await this.requestUpdate(request, deadlineMs);
     if (metadata === null) return "unchanged";
     if (changedTopics === null) {
       return await this.fetchTopicsInUse(consistency, Math.max(1, endMs - clock.monotonicMs()));
@@ -287,6 +286,16 @@ export class MetadataCache {
     this.forgetDeleted(names);
     for (const name of names) this.unfetched.delete(name);
     return "applied";
+  }
+
+  private async requestUpdate(
+    request: MetadataUpdateRequest,
+    deadlineMs: number,
+  ): Promise<MetadataUpdate> {
+    const sentMs = this.clock.monotonicMs();
+    const update = await this.managers.request(metadataUpdateMethod, request, deadlineMs);
+    this.clock.compare(update.date, sentMs);
+    return update;
   }
 
   /** The version at which all topics in use are cached, or 0 if there is none. */

@@ -5,6 +5,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { sentence } from "../../base/text/sentence.ts";
 import { type Audience, inWordsOf } from "../application_wording.ts";
 import { PRIORITIES, retentionConflict, validDelayMs } from "../../protocol/mod.ts";
+import { TOLERATED_ERROR_MS } from "../connection/cluster_clock.ts";
 import type { EnqueueOptions } from "./enqueue_options.ts";
 import type { JobBacklog } from "./job_backlog.ts";
 import { DEFAULT_UNIQUE_FOR_MS, type JobIdAccess, recentTopicOf } from "./job_ids.ts";
@@ -44,6 +45,10 @@ export interface EncodedJob {
   /** The time at which the job is due, or 0 if it has no delay. */
   readonly dueAtMs: number;
   readonly uniqueForMs: number;
+  /** What the job's due time and expiry were computed from, if it has either. */
+  readonly dating?:
+    | { readonly nowMs: number; readonly expiresInMs: number | undefined }
+    | undefined;
   /** The partition of a job in a batch, instead of the one that its key selects. */
   readonly partition?: number;
 }
@@ -63,8 +68,7 @@ export function encodeJob(value: unknown, options: EnqueueOptions, nowMs: number
   const headers = withJobHeaders(headerList(options.headers), {
     id,
     priority: priority === undefined ? undefined : choiceOption("priority", priority, PRIORITIES),
-    dueAtMs: delayMs > 0 ? nowMs + delayMs : undefined,
-    expiresAtMs: expiresInMs === undefined ? undefined : nowMs + delayMs + expiresInMs,
+    ...datesOf(nowMs, delayMs, expiresInMs),
   });
   const body = jobValue(value);
   const message = encodeMessage({
@@ -80,7 +84,28 @@ export function encodeJob(value: unknown, options: EnqueueOptions, nowMs: number
     delayMs,
     dueAtMs: delayMs > 0 ? nowMs + delayMs : 0,
     uniqueForMs: duration("uniqueForMs") ?? DEFAULT_UNIQUE_FOR_MS,
+    dating: delayMs > 0 || expiresInMs !== undefined ? { nowMs, expiresInMs } : undefined,
   };
+}
+
+function datesOf(nowMs: number, delayMs: number, expiresInMs: number | undefined) {
+  return {
+    dueAtMs: delayMs > 0 ? nowMs + delayMs : undefined,
+    expiresAtMs: expiresInMs === undefined ? undefined : nowMs + delayMs + expiresInMs,
+  };
+}
+
+/**
+ * Returns a job whose durations count from `nowMs`. Call it after {@link topicForDelay}, because a
+ * client learns the cluster's time with its metadata, and may have encoded the job before that.
+ */
+export function withCurrentDates<Job extends EncodedJob>(job: Job, nowMs: number): Job {
+  const { dating, delayMs } = job;
+  if (dating === undefined || Math.abs(nowMs - dating.nowMs) <= TOLERATED_ERROR_MS) return job;
+  const { key, value, headers } = job.message;
+  const dates = datesOf(nowMs, delayMs, dating.expiresInMs);
+  const message = encodeMessage({ key, value, headers: withJobHeaders(headers, dates) });
+  return { ...job, message, dueAtMs: dates.dueAtMs ?? 0, dating: { ...dating, nowMs } };
 }
 
 /**

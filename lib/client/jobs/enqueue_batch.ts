@@ -16,7 +16,7 @@ import { sentence } from "../../base/text/sentence.ts";
 import { topicNoun } from "../../protocol/nouns.ts";
 import { howToRaiseLimit } from "../../protocol/topics/message_limit.ts";
 import { refusalAfterLostAttempt } from "../connection/unknown_outcomes.ts";
-import { type EncodedJob, type EnqueueAccess, topicForDelay } from "./enqueue.ts";
+import { type EncodedJob, type EnqueueAccess, topicForDelay, withCurrentDates } from "./enqueue.ts";
 import {
   appendUniquePrefix,
   type PlainJobs,
@@ -72,11 +72,13 @@ export function checkJobSize(
 export async function enqueueBatch(
   access: EnqueueAccess,
   topic: string,
-  jobs: readonly EncodedJob[],
+  encoded: readonly EncodedJob[],
   transport: BatchTransport,
 ): Promise<(UniqueDelivery | TrilogError)[]> {
-  const longestDelayMs = Math.max(...jobs.map(({ delayMs }) => delayMs));
+  const longestDelayMs = Math.max(...encoded.map(({ delayMs }) => delayMs));
   const { partitions } = await topicForDelay(access, topic, longestDelayMs);
+  const nowMs = access.clock.wallMs();
+  const jobs = encoded.map((job) => withCurrentDates(job, nowMs));
   const results = new Array<UniqueDelivery | TrilogError>(jobs.length);
   const plan = appendsByPartition(jobs, partitions.length, transport.identityOf(0));
   await Promise.all(plan.map(async (appends) => {

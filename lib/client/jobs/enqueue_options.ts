@@ -23,7 +23,7 @@ export interface EnqueueOptions {
   readonly expiresInMs?: number | undefined;
   /**
    * The priority. While jobs of all three priorities are waiting, `high`, `normal` and `low` jobs
-   * are delivered in the ratio 16:4:1. Defaults to `normal`.
+   * are delivered in the ratio 16:4:1. Defaults to `normal`. An ordered queue refuses the others.
    */
   readonly priority?: "high" | "normal" | "low" | undefined;
   /**

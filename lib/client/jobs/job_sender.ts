@@ -7,7 +7,13 @@ import type { PartitionAccess } from "../connection/access.ts";
 import type { AppendWindows } from "../connection/append_window.ts";
 import { Deadline, setUpWithin } from "../connection/deadline.ts";
 import { Producer } from "../producer/producer.ts";
-import { DELIVERY_MS, encodeJob, type EnqueueAccess, topicForDelay } from "./enqueue.ts";
+import {
+  DELIVERY_MS,
+  encodeJob,
+  type EnqueueAccess,
+  topicForDelay,
+  withCurrentDates,
+} from "./enqueue.ts";
 import type { Enqueued, EnqueueOptions } from "./enqueue_options.ts";
 import { formatJobAddress } from "../../protocol/jobs/job_address.ts";
 import { UniqueBatcher } from "./unique_batcher.ts";
@@ -38,15 +44,12 @@ export class JobSender {
     deadline?: Deadline,
   ): Promise<Enqueued> {
     const { access, access: { clock } } = this;
-    const { message, id, delayMs, dueAtMs, uniqueForMs } = encodeJob(
-      value,
-      options,
-      clock.wallMs(),
-    );
-    const release = access.backlog?.reserve(topic, message.sizeBytes);
+    const job = encodeJob(value, options, clock.wallMs());
+    const { id, delayMs, uniqueForMs, dating } = job;
+    const release = access.backlog?.reserve(topic, job.message.sizeBytes);
     try {
       // A job that any partition can take needs no recent metadata, but must not overtake one that does.
-      const mayWait = id !== undefined || message.key !== null || delayMs > 0 ||
+      const mayWait = id !== undefined || job.message.key !== null || dating !== undefined ||
         this.waitingJobs > 0;
       const lookUp = () => mayWait ? topicForDelay(access, topic, delayMs) : access.topic(topic);
       let length: number;
@@ -56,6 +59,7 @@ export class JobSender {
       } finally {
         this.waitingJobs -= Number(mayWait);
       }
+      const { message, dueAtMs } = dating ? withCurrentDates(job, clock.wallMs()) : job;
       if (id === undefined) {
         const send = () => this.producer.sendEncoded(topic, message, { deadline });
         const { partition, offset } = await (mayWait ? send() : this.despiteOldMetadata(send));
