@@ -58,7 +58,8 @@ Deno.test("blank lines are skipped, and null fields count as absent", () => {
 });
 
 Deno.test("a field is refused unless `consume --json` prints it", () => {
-  const withField = (more: object) => read(JSON.stringify({ value: "a", ...more }));
+  const withField = (more: object) =>
+    jsonReader({ headers: [] })(utf8(JSON.stringify({ value: "a", ...more })));
   const printed = { topic: "t", offset: 1, compression: "none" };
   assertEquals(withField(printed), { key: null, value: utf8("a"), headers: [] });
   const advice = {

@@ -36,6 +36,7 @@ import {
 import { OldestFirst } from "./oldest_first.ts";
 import { RebalanceListeners } from "./rebalance_listeners.ts";
 import { RepeatedExpulsions } from "./repeated_expulsions.ts";
+import { requireFinishedWork } from "../values/unfinished_work.ts";
 import { warnAboutUnknownFields, warnOnce } from "../warnings.ts";
 
 /** The codes with which a commit fails when the member has lost the partition or the topic. */
@@ -120,8 +121,8 @@ export class Consumer implements AsyncIterable<Message> {
   private lost: TrilogError | null = null;
   /** The partition of the most recently delivered messages. */
   private lastDelivered: ConsumedPartition | null = null;
-  /** Whether a loop over the consumer has ended since those messages were delivered. */
-  private hasLeftLoop = false;
+  /** Whether a loop has asked for the last delivery, whose processing may then have thrown. */
+  private isInLoop = false;
   /** It is null unless the application uses `each`. */
   private handlerCalls: HandlerCalls | null = null;
   private wake: (() => void) | null = null;
@@ -199,8 +200,9 @@ export class Consumer implements AsyncIterable<Message> {
 
   /**
    * Calls `handler` for one message after another, until the consumer is stopped or reaches `until`.
-   * A message is done when its handler has returned. If the handler throws, or on an error of
-   * {@link Consumer.next}, the call rejects, and the failed message will be delivered again. In
+   * A message is done when its handler has returned. If the handler throws, if it returns work that
+   * it has not awaited, such as a list of promises, or on an error of {@link Consumer.next},
+   * the call rejects, and the failed message will be delivered again. In
    * either case, the consumer has stopped when the call settles.
    *
    * {@link Consumer.stop} waits up to `revokeMs` for a running handler. If the handler itself calls
@@ -216,7 +218,7 @@ export class Consumer implements AsyncIterable<Message> {
     try {
       for await (const message of this) {
         await calls.run(message, async () => {
-          await handler(message);
+          requireFinishedWork(await handler(message), "finish the message");
           this.markLastDeliveredDone();
         });
       }
@@ -277,18 +279,16 @@ export class Consumer implements AsyncIterable<Message> {
     return this.loop(() => this.nextBatch());
   }
 
-  /** Yields what `next` returns until that is null, and records when the application leaves. */
+  /** Yields what `next` returns until that is null. */
   private async *loop<Item>(
     next: () => Promise<Item | null>,
   ): AsyncGenerator<Item, void, undefined> {
-    try {
-      for (;;) {
-        const item = await next();
-        if (item === null) return;
-        yield item;
-      }
-    } finally {
-      this.hasLeftLoop = true;
+    for (;;) {
+      const taking = next();
+      this.isInLoop = true;
+      const item = await taking;
+      if (item === null) return;
+      yield item;
     }
   }
 
@@ -364,17 +364,16 @@ export class Consumer implements AsyncIterable<Message> {
 
   /**
    * Ends the iteration and leaves the group, so that other members take over immediately (but see
-   * `instanceId`). With `autoCommit`, it first commits all delivered messages, except the last
-   * message or batch if `failed` is set. Rejects if that commit fails, but leaves the group in any
-   * case. A consumer cannot tell `break` from an exception, so it warns if a loop was left early and
-   * `failed` is missing. With {@link Consumer.each}, it never commits a message that has failed.
+   * `instanceId`). With `autoCommit`, it first commits the messages that are done. Rejects if that
+   * commit fails, but leaves the group in any case. A consumer cannot tell `break` from an exception,
+   * so the last message or batch of a loop is committed only with `failed: false`.
+   * With {@link Consumer.each}, it never commits a message that has failed.
    *
    * If a rebalance listener awaits it, it resolves early, because the stop waits for that listener.
    * Call it again after your loop to await the commit.
    */
   stop(options: StopOptions = {}): Promise<void> {
     warnAboutUnknownFields("the options of consumer.stop", options, { failed: true, leave: true });
-    if (this.stopping === null && options.failed === undefined) this.warnIfOutcomeIsUnknown();
     this.stopping ??= this.end(options);
     const stopped = this.calls.awaitStop(this.stopping);
     if (this.handlerCalls === null) return stopped;
@@ -386,23 +385,10 @@ export class Consumer implements AsyncIterable<Message> {
     return Promise.resolve();
   }
 
-  /** Warns before a stop commits the messages in whose processing a loop was left. */
-  private warnIfOutcomeIsUnknown(): void {
-    const { group, lastDelivered, settings: { autoCommit, doneBy } } = this;
-    if (!this.hasLeftLoop || !autoCommit || doneBy !== "next" || lastDelivered === null) return;
-    const { topic, partition, firstUnfinishedOffset: offset } = lastDelivered;
-    if (offset === null) return;
-    warnOnce(
-      `the loop of group ${group}`,
-      `Your consumer loop of group ${group} exited while it was processing offset ${offset} of ` +
-        `${topic}/${partition}. stop() will commit that message or batch, so it would be skipped ` +
-        "if it has failed. Call stop({ failed: true }) after an " +
-        "exception, and stop({ failed: false }) after a break, or use consumer.each",
-    );
-  }
-
   /** Commits the messages that are done, then leaves the group even if the commit failed. */
-  private async end({ failed = false, leave }: StopOptions): Promise<void> {
+  private async end(
+    { failed = this.isInLoop && this.handlerCalls === null, leave }: StopOptions,
+  ): Promise<void> {
     this.timer?.cancel();
     this.wakeUp();
     try {
@@ -441,7 +427,7 @@ export class Consumer implements AsyncIterable<Message> {
     this.start();
     this.markLastDeliveredDone();
     this.lastDelivered = null;
-    this.hasLeftLoop = false;
+    this.isInLoop = false;
     const turn = this.access.clock.yieldIfBusy?.();
     if (turn) await turn;
     for (;;) {

@@ -133,7 +133,7 @@ export interface ConsumerOptions {
 export interface StopOptions {
   /**
    * Whether processing of the last message or batch failed. If so, it is not committed and will be
-   * redelivered.
+   * redelivered. Defaults to true for the message that a loop has in hand, and to false after `next`.
    */
   readonly failed?: boolean;
   /**

@@ -107,7 +107,7 @@ export class EventTopic<Input = unknown, Data = Stored<Input>> {
 
   /**
    * Creates the topic and the subscriptions that this client has declared, unless they exist. Rejects
-   * with `not_authorized` if the user lacks a permission for that, which `publish` ignores.
+   * with `not_authorized` if the user lacks a permission for that.
    */
   async create(): Promise<void> {
     await requireNoQueue(this.client, this.name);
@@ -117,7 +117,8 @@ export class EventTopic<Input = unknown, Data = Stored<Input>> {
 
   /**
    * Stores an event once for all subscriptions, and resolves when it is durable. It first creates the
-   * subscriptions that this client has declared. The options and errors are those of `queue.add`.
+   * subscriptions that this client has declared, and rejects with `not_authorized` if one would miss
+   * the event because the user may not create it. The options and errors are those of `queue.add`.
    */
   async publish(data: Input, options: AddOptions & DeadlineOptions = {}): Promise<Enqueued> {
     const { job, deadline } = splitOptions(this.client, options);

@@ -31,6 +31,7 @@ import { numberOption, requireKnownOptions, signalOption } from "../options.ts";
 import type { JobHistory } from "../search/history_types.ts";
 import { publicHistoryOf, readJobHistory } from "../search/job_history.ts";
 import type { JobTimeline, SignalOptions } from "../workflows/step_types.ts";
+import { refusalOfResult } from "../values/refused_results.ts";
 import type { ValueOptions } from "../values/value_options.ts";
 
 const DEFAULT_RESULT_TIMEOUT_MS = 60_000;
@@ -84,6 +85,8 @@ export function resultTextOf(
   howToKeepResults: string = "Set its keepResultsMs with configure",
 ): string | null {
   const { state, value } = job;
+  const refusal = refusalOfResult(value, formatJobAddress(job));
+  if (refusal !== null) throw refusal;
   if (state === "done" && (keepsResults || value !== null)) return value;
   if (hasEnded(state) && state !== "forgotten" && state !== "done") throw new JobFailedError(job);
   const action = `Cannot get the result of job ${formatJobAddress(job)}`;
@@ -135,7 +138,7 @@ export class JobHandle<Result = unknown> {
    * Waits for the job, and resolves with the value that its handler returned. The wait outlasts the
    * failure of a server. Rejects with a {@link JobFailedError} if the job is dead, cancelled, expired
    * or lost, with `forgotten` if its result has expired and no history has it, with `results_not_kept` if its
-   * group keeps none, and with `deadline_exceeded` after `timeoutMs`.
+   * group keeps none, with `invalid_argument` if JSON would have changed it, and with `deadline_exceeded` after `timeoutMs`.
    */
   async result(options: JobWaitOptions = {}): Promise<Result> {
     const { group, client: { clock } } = this.source;
@@ -233,13 +236,15 @@ export class JobHandle<Result = unknown> {
   /** Parses the JSON texts of a status. */
   private async statusOf(job: WireJobStatus): Promise<JobStatus<Result>> {
     const { id, state, attempts, error, enqueuedAtMs, readyAtMs, endedAtMs, runMs } = job;
+    const address = formatJobAddress(job);
+    const hasResult = state === "done" && refusalOfResult(job.value, address) === null;
     return {
-      address: formatJobAddress(job),
+      address,
       id,
       state,
       attempts,
       progress: parsedJson(job.progress, this.source.values) ?? null,
-      result: state === "done" ? await this.decode(job.value) : undefined,
+      result: hasResult ? await this.decode(job.value) : undefined,
       error,
       enqueuedAtMs,
       readyAtMs,

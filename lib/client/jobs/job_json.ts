@@ -9,7 +9,7 @@ import { printable } from "../../base/text/visible.ts";
 import { exceededLimitOf } from "../../protocol/jobs/job_results.ts";
 import { jobValue } from "./job_message.ts";
 import type { StandardSchema, StandardSchemaIssue } from "../queues/standard_schema.ts";
-import { readJson } from "../values/json_values.ts";
+import { readJson, type WriteOptions } from "../values/json_values.ts";
 import type { ValueOptions } from "../values/value_options.ts";
 
 /** An error message names at most this many of a validator's issues. */
@@ -26,7 +26,7 @@ export function jsonOf(
   value: unknown,
   owner: string,
   maxBytes?: number,
-  options?: ValueOptions,
+  options?: WriteOptions,
 ): string | null {
   if (value === undefined) return null;
   if (value instanceof ArrayBuffer || ArrayBuffer.isView(value)) {
@@ -42,6 +42,16 @@ export function jsonOf(
   if (reason === null) return text;
   const advice = "Store it elsewhere, and keep a reference to it";
   throw new TrilogError("value_too_large", `Cannot store ${owner}: ${reason}. ${advice}`);
+}
+
+/** Like {@link jsonOf}, for what a handler or a step has returned. */
+export function jsonOfReturned(
+  value: unknown,
+  owner: string,
+  maxBytes: number | undefined,
+  { exactIntegers, strictValues }: ValueOptions = {},
+): string | null {
+  return jsonOf(value, owner, maxBytes, { exactIntegers, strictValues, isReturned: true });
 }
 
 /** The inverse of {@link jsonOf}. */

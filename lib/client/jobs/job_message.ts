@@ -8,8 +8,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { ID_HEADER, MAX_ID_BYTES } from "../../protocol/jobs/job_ids.ts";
 import { EXPIRES_HEADER, NOT_BEFORE_HEADER, PRIORITY_HEADER } from "../../protocol/jobs/work.ts";
 import type { BytesOrText, OutgoingHeader } from "../producer/outgoing.ts";
-import { cannotEncode, writeJson } from "../values/json_values.ts";
-import type { ValueOptions } from "../values/value_options.ts";
+import { cannotEncode, writeJson, type WriteOptions } from "../values/json_values.ts";
 
 export { MAX_ID_BYTES };
 
@@ -57,7 +56,7 @@ export function headerList(
 export function jobValue(
   value: unknown,
   owner: string = "the job",
-  options: ValueOptions = {},
+  options: WriteOptions = {},
 ): BytesOrText {
   if (typeof value === "string" || value instanceof Uint8Array) return value;
   const refusal = (reason: string) => cannotEncode(owner, reason);

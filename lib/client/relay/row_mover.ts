@@ -17,7 +17,8 @@ import { AddManyError } from "../queues/queue_batches.ts";
 import type { AddOptions, JobToAdd } from "../queues/queue_types.ts";
 import type { InvalidOutboxRow } from "./relay_types.ts";
 import type { StandardSchema } from "../queues/standard_schema.ts";
-import { parseWithBigInts } from "../values/exact_integers.ts";
+import { readJson } from "../values/json_values.ts";
+import type { ValueOptions } from "../values/value_options.ts";
 
 /** With the 30 seconds for which a request is repeated, this is the shortest lifetime of an id. */
 const MAX_READ_AGE_MS = 30_000;
@@ -107,10 +108,10 @@ export class RowMover {
 
   /** Marks the rows that the queue's validator refuses, and returns the others. */
   private async validRows(rows: readonly OutboxRow[]): Promise<readonly OutboxRow[]> {
-    const { input, exactIntegers = false } = this.queue.declared;
+    const { declared, declared: { input } } = this.queue;
     if (input === undefined) return rows;
     const checks = await Promise.all(
-      rows.map((row) => checkRow(this.clock, input, row, exactIntegers)),
+      rows.map((row) => checkRow(this.clock, input, row, declared)),
     );
     const [valid, failures]: [OutboxRow[], Error[]] = [[], []];
     for (const [at, { refusal, reason, failure }] of checks.entries()) {
@@ -191,13 +192,13 @@ async function checkRow(
   clock: Clock,
   input: StandardSchema,
   { data, dataBytes }: OutboxRow,
-  exactIntegers: boolean,
+  values: ValueOptions,
 ): Promise<{ refusal?: unknown; reason?: string; failure?: Error }> {
   // Such data was not loaded, and `jobOf` refuses its row.
   if (dataBytes > limits.largeMessageBytes) return {};
   let value: unknown;
   try {
-    value = data === null ? undefined : parsedColumn("data", data, exactIntegers);
+    value = data === null ? undefined : parsedColumn("data", data, values);
   } catch (refusal) {
     return { refusal };
   }
@@ -250,9 +251,9 @@ function jobOf(row: OutboxRow, uniqueForMs: number): JobToAdd<unknown> {
   };
 }
 
-function parsedColumn(name: string, text: string, exactIntegers = false): unknown {
+function parsedColumn(name: string, text: string, values?: ValueOptions): unknown {
   try {
-    return exactIntegers ? parseWithBigInts(text) : JSON.parse(text);
+    return readJson(text, values);
   } catch {
     throw new TrilogError("invalid_argument", `Cannot use column ${name}: it is not JSON`);
   }

@@ -1,26 +1,12 @@
 /** PURE. A value may hold integers that a double cannot represent, which become a `bigint`. */
 
-import { parseJson, withoutWholeFraction } from "../../base/encoding/json.ts";
-import { forEachToken } from "../../base/encoding/json_text.ts";
+import { parseJson } from "../../base/encoding/json.ts";
 
 /** Most texts fail this test, which is much faster than reading their tokens. */
 const MAY_HAVE_LARGE_INTEGER = /(?<![\d."])\d{16}/;
 
 function isLargeInteger(token: string): boolean {
   return /^-?\d{16,}$/.test(token) && !Number.isSafeInteger(Number(token));
-}
-
-/**
- * Returns whether a valid text has an integer whose digits change when it is read as a number.
- * JavaScript writes its own large numbers as integers, and those do not change.
- */
-export function hasRoundedInteger(text: string): boolean {
-  if (!MAY_HAVE_LARGE_INTEGER.test(text)) return false;
-  let isRounded = false;
-  forEachToken(text, (token) => {
-    isRounded ||= isLargeInteger(token) && withoutWholeFraction(`${Number(token)}`) !== token;
-  });
-  return isRounded;
 }
 
 /** Like `JSON.parse`, but returns a `bigint` for each integer beyond 2^53 - 1. */

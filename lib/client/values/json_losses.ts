@@ -1,4 +1,6 @@
-/** PURE. This module finds the parts of a value that `JSON.stringify` loses without an error. */
+/** PURE. `JSON.stringify` loses some parts of a value without an error. */
+
+import { hasToJson, isClassInstance } from "./plain_data.ts";
 
 /** A part of a value that does not arrive. */
 export interface JsonLoss {
@@ -8,48 +10,41 @@ export interface JsonLoss {
   readonly description: string;
 }
 
-/** Every loss leaves one of these in the text. */
-const TRACE_OF_LOSS = /null|\{\}|\{"0":/;
 /** The built-in types whose content is not in their properties. */
 const OPAQUE_TYPES =
-  /^(Map|Set|WeakMap|WeakSet|RegExp|Promise|Blob|File|FormData|Headers|Request|Response|ReadableStream|DOMException|URLSearchParams|(Shared)?ArrayBuffer|(Async)?Generator|.* Iterator)$/;
+  /^(Map|Set|WeakMap|WeakSet|RegExp|Promise|Blob|File|FormData|Headers|Request|Response|ReadableStream|DOMException|URLSearchParams|(Shared)?ArrayBuffer|(Async)?Generator|Iterator Helper|.* Iterator)$/;
 
-/** Returns the first loss in a value that has been serialized as `json`, or null. */
-export function findJsonLoss(value: unknown, json: string): JsonLoss | null {
-  return TRACE_OF_LOSS.test(json) ? lossIn(value, false) : null;
-}
-
-function lossIn(value: unknown, isItem: boolean): JsonLoss | null {
-  const description = descriptionOf(value, isItem);
-  if (description !== null) return { path: "", description };
-  if (typeof value !== "object" || value === null || hasToJson(value)) return null;
-  const isArray = Array.isArray(value);
-  for (const [key, part] of isArray ? value.entries() : Object.entries(value)) {
-    const loss = lossIn(part, isArray);
+/** Returns the first loss in a value that has no cycle, or null. */
+export function findJsonLoss(value: unknown, allowsResponses: boolean): JsonLoss | null {
+  if (typeof value !== "object") return lossOf(describeScalar(value));
+  if (value === null) return null;
+  const type = Object.prototype.toString.call(value).slice("[object ".length, -1);
+  if (type === "Date" && Number.isNaN(Number(value))) {
+    return lossOf("an invalid Date, which JSON turns into null");
+  }
+  if (hasToJson(value) || (type === "Response" && allowsResponses)) return null;
+  const isOpaque = OPAQUE_TYPES.test(type) || ArrayBuffer.isView(value) ||
+    (type === "Error" && Object.keys(value).length === 0);
+  if (isOpaque) return lossOf(`of type ${type}, which JSON cannot represent`);
+  const [isArray, hasMethods] = [Array.isArray(value), isClassInstance(value)];
+  for (const [key, part] of isArray ? (value as unknown[]).entries() : Object.entries(value)) {
+    const loss = hasMethods && typeof part === "function"
+      ? null
+      : findJsonLoss(part, allowsResponses);
     if (loss !== null) return { ...loss, path: (isArray ? `[${key}]` : `.${key}`) + loss.path };
   }
   return null;
 }
 
-/** An omitted property still reads as undefined, so only an item of an array can lose that. */
-function descriptionOf(value: unknown, isItem: boolean): string | null {
+/** `undefined` is no loss, because `Promise.all` puts it into the arrays of harmless code. */
+function describeScalar(value: unknown): string | null {
   if (typeof value === "number") {
     return Number.isFinite(value) ? null : `${value}, which JSON turns into null`;
   }
-  if (typeof value !== "object") {
-    const isLost = isItem && ["undefined", "function", "symbol"].includes(typeof value);
-    return isLost ? `of type ${typeof value}, which JSON turns into null` : null;
-  }
-  const type = Object.prototype.toString.call(value).slice("[object ".length, -1);
-  if (type === "Date" && Number.isNaN(Number(value))) {
-    return "an invalid Date, which JSON turns into null";
-  }
-  if (value === null || hasToJson(value)) return null;
-  const isOpaque = OPAQUE_TYPES.test(type) || ArrayBuffer.isView(value) ||
-    (type === "Error" && Object.keys(value).length === 0);
-  return isOpaque ? `of type ${type}, which JSON cannot represent` : null;
+  const isLost = typeof value === "function" || typeof value === "symbol";
+  return isLost ? `of type ${typeof value}, which JSON cannot represent` : null;
 }
 
-function hasToJson(value: object): boolean {
-  return typeof (value as { toJSON?: unknown }).toJSON === "function";
+function lossOf(description: string | null): JsonLoss | null {
+  return description === null ? null : { path: "", description };
 }

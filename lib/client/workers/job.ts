@@ -10,8 +10,10 @@ import { idempotencyKeyOf } from "../../protocol/jobs/idempotency_key.ts";
 import { childHeaderIn } from "../../protocol/jobs/parent_link.ts";
 import type { AttemptLog } from "../logs/attempt_log.ts";
 import { formatJobAddress } from "../../protocol/jobs/job_address.ts";
-import { jsonOf } from "../jobs/job_json.ts";
+import { jsonOf, jsonOfReturned } from "../jobs/job_json.ts";
 import { readJson } from "../values/json_values.ts";
+import { refusedResultText } from "../values/refused_results.ts";
+import { requireFinishedWork } from "../values/unfinished_work.ts";
 import type { ValueOptions } from "../values/value_options.ts";
 import {
   awaitingRepair,
@@ -49,7 +51,8 @@ export interface FailureOptions {
 export interface DoneOptions {
   /**
    * The result, which is any JSON value of up to 64 KiB. It is ignored unless the group keeps
-   * results. A value that cannot be stored makes the job dead.
+   * results. A larger value makes the job dead. If JSON would change the value, the job is done, and
+   * the call that reads its result rejects.
    */
   readonly result?: unknown;
 }
@@ -323,9 +326,8 @@ export class Job {
     if (this.reported !== null) return this.reported;
     let value = null;
     try {
-      if (this.needsResult) {
-        value = jsonOf(result, "the job's result", MAX_RESULT_BYTES, this.context.values);
-      }
+      requireFinishedWork(result, "complete the job");
+      if (this.needsResult) value = this.resultTextOf(result);
     } catch (thrown) {
       // A retry would repeat the work and return the same value.
       const error = awaitingRepair(new PermanentError(toTrilogError(thrown).message));
@@ -344,6 +346,22 @@ export class Job {
         if (isDead) this.observer?.onDead(error, this);
       },
     });
+  }
+
+  /**
+   * Often nobody reads a result, so only a parent's need for it justifies failing work that is done.
+   *
+   * @internal
+   */
+  private resultTextOf(result: unknown): string | null {
+    const { values, group } = this.context;
+    try {
+      return jsonOfReturned(result, "the job's result", MAX_RESULT_BYTES, values);
+    } catch (thrown) {
+      const { code, message } = toTrilogError(thrown);
+      if (code !== "invalid_argument" || childHeaderIn(this.headers, group) !== null) throw thrown;
+      return refusedResultText(message);
+    }
   }
 
   /**

@@ -4,7 +4,8 @@ import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { isErrorCode, toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { StepResponse } from "../../protocol/jobs/job_steps.ts";
 import { repeatDuringOutage } from "../connection/deadline.ts";
-import { jsonOf, parsedJson } from "../jobs/job_json.ts";
+import { jsonOf, jsonOfReturned, parsedJson } from "../jobs/job_json.ts";
+import { requireFinishedWork } from "../values/unfinished_work.ts";
 import { awaitingRepair, PermanentError } from "../workers/job_errors.ts";
 import type { StepCall, StepHost } from "./step_host.ts";
 import { MAX_STEP_VALUE_BYTES } from "../../protocol/jobs/job_versions.ts";
@@ -67,9 +68,10 @@ export function storable(host: StepHost, value: unknown, owner: string): string 
 /** Like {@link storable}, for the value of a step, which may be larger. */
 export function storableResult(host: StepHost, value: unknown, owner: string): string | null {
   try {
-    return jsonOf(value, owner, MAX_LARGE_VALUE_BYTES, host.values);
+    requireFinishedWork(value, `complete ${owner}`);
+    return jsonOfReturned(value, owner, MAX_LARGE_VALUE_BYTES, host.values);
   } catch (thrown) {
-    throw fatal(host, toTrilogError(thrown).message);
+    throw fatal(host, `${toTrilogError(thrown).message}. The step's function has already run`);
   }
 }
 
