@@ -237,6 +237,7 @@ export type {
   JobSearchOptions,
   JobSearchPage,
 } from "./search/search_types.ts";
+export { ChildError } from "./workflows/child_error.ts";
 export { StepError, type StepFailure } from "./workflows/step_error.ts";
 export type { ChildJob, ChildOutcomes } from "./workflows/child_job.ts";
 export type {

@@ -18,7 +18,7 @@ export const LIBRARIES: readonly Library[] = [
         "StandardSchemaResult StandardSchemaIssue Requeued QueueJobDetails QueueJobPage",
       "Events": "EventTopic EventOptions Subscription SubscriptionOptions",
       "Steps, waits and children":
-        "RunningStep StepArgument StepContext StepOptions StepError StepFailure " +
+        "RunningStep StepArgument StepContext StepOptions StepError StepFailure ChildError " +
         "WorkflowStep SendAtEndOptions SignalOptions JobLifetime SaveOptions MessageToSend " +
         "Destination Stored JsonValue WaitForOptions ReceivedSignal SendOptions ChildJob " +
         "ChildrenOptions ChildOutcome ChildOutcomes ParentJob JobTimeline TimelineStep " +

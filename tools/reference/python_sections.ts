@@ -11,7 +11,7 @@ export const PYTHON_MODULES: readonly Library[] = [
       "Running jobs": "Worker Job Middleware PermanentError Retry Release JobLogHandler " +
         "JobLogFilter",
       "Steps, waits and children": "Step SendOptions SendAtEndOptions NewMessage Signal " +
-        "Suspended StepError Child ChildOutcome Parent",
+        "Suspended StepError ChildError Child ChildOutcome Parent",
       "Results and progress": "JobHandle AddedJob JobStatus FailedAttempt JobFailedError " +
         "JobResult Statistics Percentiles",
       "Adding jobs on a schedule": "Schedules ScheduleOptions Schedule",

@@ -54,7 +54,7 @@ import type {
 } from "./queue_types.ts";
 import type { Stored } from "../workflows/step_types.ts";
 import { VALUE_OPTION_NAMES, valueOptionsOf } from "../values/json_values.ts";
-import { warnUnlessJson } from "./sent_topics.ts";
+import { requireJson } from "./sent_topics.ts";
 import { startWorker } from "./queue_worker.ts";
 import {
   type ProgramDefaults,
@@ -140,7 +140,7 @@ export class BaseQueue<
    * @internal
    */
   checkSent(messages: readonly { topic: string; value: Uint8Array | null }[]): void {
-    warnUnlessJson(this.client, messages);
+    requireJson(this.client, messages);
   }
 
   /**

@@ -2,6 +2,7 @@
 
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { readChild } from "./child_results.ts";
 import { withStableDefaults } from "./input_defaults.ts";
 import { InvalidInputGrace } from "./invalid_input.ts";
 import type { QueueAccess } from "./queue_access.ts";
@@ -107,6 +108,7 @@ export function runnerOf<Input, Output, Data, Result>(
   const prepareTopics: RunHooks["prepareTopics"] = client === undefined
     ? null
     : (list, isRetry) => prepareSentTopics(client, list, isRetry);
+  const readChildAt = client === undefined ? null : (address: string) => readChild(client, address);
   return async (job: Job) => {
     const steps = job.steps as JobSteps | null;
     steps?.declare(advice, queue.input);
@@ -122,7 +124,10 @@ export function runnerOf<Input, Output, Data, Result>(
     // A validator may have changed its argument, so the comparison needs another copy.
     if (steps !== null && queue.input) data = await withStableDefaults(steps, inputOf(job), data);
     const view = job.view = new QueueJob(job, data);
-    if (steps !== null && prepareTopics !== null) steps.hooks.prepareTopics = prepareTopics;
+    if (steps !== null && client !== undefined) {
+      steps.hooks.prepareTopics = prepareTopics;
+      steps.hooks.readChild = readChildAt;
+    }
     const output = await (steps === null ? handler(view) : steps.run(() => handler(view)));
     if (queue.output !== undefined && job.needsResult && !job.mayHaveStoppedEarly) {
       await checkOutput(queue.output, output, queue).catch(asPermanent);

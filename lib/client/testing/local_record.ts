@@ -4,6 +4,8 @@ import { utf8Length } from "../../base/encoding/bytes.ts";
 import { optionalJsonText, serializeJson } from "../../base/encoding/json_text.ts";
 import { groupedNumber } from "../../base/text/units.ts";
 import { FAILURES_CURSOR } from "../workflows/deferred_failures.ts";
+import { CODES_CURSOR } from "../workflows/failure_codes.ts";
+import { isLibraryEntry } from "../../protocol/jobs/library_entries.ts";
 import { jsonOf, parsedJson } from "../jobs/job_json.ts";
 import type { StepFailure } from "../workflows/step_error.ts";
 import type { ValueOptions } from "../values/value_options.ts";
@@ -19,7 +21,7 @@ import { MAX_JOB_VALUES_BYTES, MAX_UNMOVED_VALUE_BYTES } from "../../protocol/jo
 import { recordLimitText, roomAdvice, STEP_BYTES } from "../../protocol/jobs/record_limit.ts";
 import type { StepCall } from "../workflows/step_host.ts";
 
-export const OWN_CURSORS: readonly string[] = [DEFAULTS_CURSOR, FAILURES_CURSOR];
+export const OWN_CURSORS: readonly string[] = [DEFAULTS_CURSOR, FAILURES_CURSOR, CODES_CURSOR];
 
 interface StoredEntry {
   readonly kind: StepKind;
@@ -62,14 +64,31 @@ export class LocalRecord {
     return Object.fromEntries(
       [...this.ended].filter(([, { kind }]) => kind === "step" || kind === "cursor")
         .filter(([name, { error }]) => error === null && !OWN_CURSORS.includes(name))
+        .filter(([name, { kind }]) => !isLibraryEntry({ name, kind }))
         .map(([name, { value }]) => [name, parsedJson(value, this.options)]),
     );
   }
 
   get failures(): Record<string, StepFailure> {
+    const { codes } = this;
     return Object.fromEntries(
-      [...this.ended].flatMap(([name, { error }]) => error === null ? [] : [[name, error]]),
+      [...this.ended].flatMap(([name, { error }]) =>
+        error === null
+          ? []
+          : [[name, codes.has(name) ? { ...error, code: codes.get(name) } : error]]
+      ),
     );
+  }
+
+  private get codes(): Map<string, StepFailure["code"]> {
+    return new Map(JSON.parse(this.ended.get(CODES_CURSOR)?.value ?? "[]"));
+  }
+
+  presetFailure(name: string, { code, ...failure }: StepFailure): void {
+    if (code !== undefined) {
+      this.set(CODES_CURSOR, "cursor", JSON.stringify([...this.codes.set(name, code)]));
+    }
+    this.set(name, "step", null, failure);
   }
 
   set(name: string, kind: StepKind, value: string | null, error: StepFailure | null = null): void {

@@ -1,6 +1,6 @@
 /** This module runs a job and its children to their end without a server. */
 
-import { TrilogError } from "../../base/errors.ts";
+import { isError, TrilogError } from "../../base/errors.ts";
 import { visible } from "../../base/text/visible.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import { encodeJob } from "../jobs/enqueue.ts";
@@ -13,6 +13,8 @@ import {
 } from "../../client/mod.ts";
 import { integerOption, requireKnownOptions } from "../options.ts";
 import { warnAboutUnknownFields } from "../warnings.ts";
+import { failureOf } from "../workflows/failed_steps.ts";
+import { codeOf } from "../workflows/failure_codes.ts";
 import { clippedStepError, problemOfStepName } from "../../protocol/jobs/job_steps.ts";
 import { LocalJob, type Surroundings } from "./local_job.ts";
 import type { JobRun, RunJobOptions } from "./run_types.ts";
@@ -88,7 +90,7 @@ export async function runJob<Input, Output, Data, Result>(
     if (Object.hasOwn(steps, step)) {
       throw invalid(`step ${visible(step)} has a value and a failure`);
     }
-    job.record.set(step, "step", null, failureOf(step, given, hasVersion));
+    job.record.presetFailure(step, givenFailureOf(step, given, hasVersion));
   }
   job.record.preset("cursor", cursors);
   job.givenSteps = new Set(Object.keys({ ...steps, ...failures }));
@@ -106,12 +108,19 @@ function withoutRepetitions(signals: NonNullable<RunJobOptions["signals"]>) {
   );
 }
 
-function failureOf(step: string, given: Partial<StepFailure>, hasVersion: boolean): StepFailure {
+function givenFailureOf(
+  step: string,
+  given: Partial<StepFailure>,
+  hasVersion: boolean,
+): StepFailure {
   const isUnclear = hasVersion && !(given instanceof PermanentError);
   const { name = "Error", message = "", mayHaveSucceeded = isUnclear } = given ?? {};
   const isValid = typeof given === "object" && given !== null && typeof name === "string" &&
     typeof message === "string" && typeof mayHaveSucceeded === "boolean";
-  if (isValid) return clippedStepError({ name, message, mayHaveSucceeded });
+  if (isValid && isError(given)) return failureOf({ thrown: given, mayHaveSucceeded });
+  if (isValid) {
+    return { ...clippedStepError({ name, message, mayHaveSucceeded }), code: codeOf(given) };
+  }
   const form = '{ message: "declined", mayHaveSucceeded: true }';
   throw invalid(`the failure of step ${visible(step)} is neither an Error nor like ${form}`);
 }

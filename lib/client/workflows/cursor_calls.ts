@@ -4,6 +4,7 @@ import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { visible } from "../../base/text/visible.ts";
 import { requireKnownOptions } from "../options.ts";
 import { MessageList, outgoingOf } from "./message_list.ts";
+import type { Scope } from "./message_scopes.ts";
 import { endedError, type RunState } from "./run_state.ts";
 import { type EndedStep, invalidCall } from "./step_names.ts";
 import { storable } from "./step_requests.ts";
@@ -27,11 +28,25 @@ export class CursorCalls {
     state.host.job.ownLog.endReplay();
     if (stored !== undefined) this.adviseOnRepeatedName(stored, value);
     const mayEndRun = state.setsFailureAside && !state.version.isStrict;
-    const store = () => this.store(name, value, list);
+    const sender = this.senderOf(name, stored, value);
+    const taken = sender?.take(sender.positionAfterRead(name));
+    const store = () =>
+      this.store(name, value, list, taken).catch((thrown) => {
+        // The step may catch the error, and go on.
+        if (taken !== undefined) sender!.addAll(taken);
+        throw thrown;
+      });
     // A replay repeats the saves that preceded a failed step.
     await state.afterRaces(stored === undefined ? () => state.afterReplay(store) : store);
     if (mayEndRun && state.host.job.isDraining) await state.releaseAt(name);
     if (state.host.job.isDraining) this.yieldStep();
+  }
+
+  /** A save that leaves its cursor as it is makes no later run skip a message, and so takes none. */
+  private senderOf(name: string, stored: EndedStep | undefined, next: string | null): Scope | null {
+    const { state } = this;
+    const sender = state.checked(() => state.scopes.senderBeforeSave(name));
+    return sender && stored && storable(state.host, stored.value, name) === next ? null : sender;
   }
 
   /** Ends the calling step and releases its job, or a long loop would outlast any grace period. */
@@ -67,8 +82,8 @@ export class CursorCalls {
 
   saved(name: string): unknown {
     const { state } = this;
-    state.scopes.noteCursorRead();
     const cursor = this.claim("read cursor", name);
+    state.scopes.noteRead(name);
     if (cursor === undefined) return undefined;
     state.host.job.ownLog.recordStoredCursor();
     // A stored cursor lets an unchanged handler resume behind any step.
@@ -77,11 +92,18 @@ export class CursorCalls {
     return cursor.value;
   }
 
-  private store(name: string, value: string | null, list: MessageList): Promise<void> {
+  private store(
+    name: string,
+    value: string | null,
+    given: MessageList,
+    taken?: MessageList,
+  ): Promise<void> {
     const { state } = this;
     const previous = this.lastSaves.get(name);
     const saved = state.start(name, { race: null }, async () => {
-      state.scopes.noteSave();
+      const list = new MessageList();
+      if (taken !== undefined) list.addAll(taken);
+      list.addAll(given);
       await previous;
       const call = { ...state.saveOf(name, value), sendsWithSave: list.messages.length > 0 };
       state.names.setCursor(name, await state.store(call, list));

@@ -38,8 +38,11 @@ export class DeferredFailures {
   private readonly byStep = new Map<string, DeferredFailure>();
   private isChanged = false;
 
-  /** `cursor` is the stored value, and `write` replaces it with a JSON text. */
-  constructor(cursor: unknown, private readonly write: (text: string) => Promise<unknown>) {
+  /** `cursor` is the stored value, and `write` replaces a cursor with a JSON text. */
+  constructor(
+    cursor: unknown,
+    private readonly write: (cursor: string, text: string) => Promise<unknown>,
+  ) {
     const rows = Array.isArray(cursor) ? cursor as Row[] : [];
     for (const [step, name, message, mayHaveSucceeded, finality] of rows) {
       this.byStep.set(step, { name, message, mayHaveSucceeded, finality });
@@ -80,6 +83,6 @@ export class DeferredFailures {
       this.byStep,
       ([step, one]): Row => [step, one.name, one.message, one.mayHaveSucceeded, one.finality],
     );
-    return this.write(textOf(rows));
+    return this.write(FAILURES_CURSOR, textOf(rows));
   }
 }

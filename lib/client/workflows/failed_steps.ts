@@ -10,7 +10,8 @@ import { clippedStepError } from "../../protocol/jobs/job_steps.ts";
 import { tolerateUnhandled } from "../system_rejections.ts";
 import type { Requeue } from "../workers/job.ts";
 import { asError, awaitingRepair, PermanentError, reportedErrorOf } from "../workers/job_errors.ts";
-import type { DeferredFailure, DeferredFailures } from "./deferred_failures.ts";
+import type { DeferredFailure, DeferredFailures, Finality } from "./deferred_failures.ts";
+import { codeOf, type FailureCodes } from "./failure_codes.ts";
 import type { RaceWatch } from "./race_watch.ts";
 import { StepError, type StepFailure } from "./step_error.ts";
 
@@ -27,6 +28,11 @@ export interface FailedStep {
 }
 
 type FailedCall = Pick<FailedStep, "name" | "race" | "thrown">;
+
+interface Rejection extends FailedCall {
+  /** The number of calls that the handler had made by then. */
+  readonly callCount: number;
+}
 
 interface PendingStep extends FailedStep {
   readonly reject: (error: StepError) => void;
@@ -54,24 +60,40 @@ function awaitsRetry({ isFinal, race }: FailedStep): boolean {
   return !isFinal && !race.isOutrun;
 }
 
-function failureOf({ thrown, mayHaveSucceeded }: FailedStep): StepFailure {
-  return clippedStepError({
-    name: isError(thrown) ? String(thrown.name) : "Error",
-    message: reportedErrorOf(thrown).message,
-    mayHaveSucceeded,
-  });
+/** A class that sets no name has that of its base, which a `catch` could not tell from others. */
+function nameOf(thrown: unknown): string {
+  if (!isError(thrown)) return "Error";
+  const inherited = thrown instanceof PermanentError ? "PermanentError" : "Error";
+  const isUnnamed = thrown.name === inherited && !(thrown instanceof StepError);
+  return String((isUnnamed && thrown.constructor?.name) || thrown.name);
+}
+
+export function failureOf(
+  { thrown, mayHaveSucceeded }: Pick<FailedStep, "thrown" | "mayHaveSucceeded">,
+): StepFailure {
+  const { message } = reportedErrorOf(thrown);
+  const failure = clippedStepError({ name: nameOf(thrown), message, mayHaveSucceeded });
+  const code = codeOf(thrown);
+  return code === undefined ? failure : { ...failure, code };
+}
+
+/** A requested retry comes first, then the earliest error, and then a release. */
+function mostUrgentOf(steps: readonly FailedStep[]): FailedStep | undefined {
+  return steps.find(({ requeue }) => requeue?.outcome === "retry") ??
+    steps.find(({ requeue }) => requeue === null) ??
+    steps.find(({ isOwnRelease }) => !isOwnRelease) ?? steps[0];
 }
 
 export class FailedSteps {
   private readonly pending: PendingStep[] = [];
   private readonly unstored: ThrownFailure[] = [];
-  /** The calls whose promises were rejected before the handler had awaited them. */
-  private readonly unobserved: FailedCall[] = [];
+  private readonly rejections: Rejection[] = [];
   /** The writes of failures that are in flight or have failed, or null. */
   private storing: Promise<void> | null = null;
 
   constructor(
     private readonly deferred: DeferredFailures,
+    private readonly codes: FailureCodes,
     private readonly write: (step: string, failure: StepFailure) => Promise<unknown>,
   ) {}
 
@@ -91,24 +113,43 @@ export class FailedSteps {
 
   /** The step for which an idle run must end, or null if its handler needs none of the failed ones. */
   get toRepeat(): FailedStep | null {
-    const needed = this.pending.filter(awaitsRetry);
-    return needed.find(({ requeue }) => requeue?.outcome === "retry") ??
-      needed.find(({ requeue }) => requeue === null) ??
-      needed.find(({ isOwnRelease }) => !isOwnRelease) ?? needed[0] ??
-      this.pending.find(isThrowable) ?? null;
+    return mostUrgentOf(this.pending.filter(awaitsRetry)) ?? this.pending.find(isThrowable) ?? null;
   }
 
-  /** The warnings of a job that is done, each as the rest of a sentence that begins with the job. */
-  get warnings(): string[] {
-    const calls = [...this.unobserved, ...this.pending];
-    return calls.filter(({ race }) => !race.isObserved).map(({ name, thrown }) =>
-      `has completed although step ${visible(name)} failed, because its handler did not await ` +
-      `that step: ${asError(thrown).message}`
+  get hasAny(): boolean {
+    return this.pending.length > 0 || this.rejections.length > 0;
+  }
+
+  /** The same as {@link toRepeat} for a handler that has returned. */
+  get toRepeatAfterReturn(): FailedStep | undefined {
+    return mostUrgentOf(this.pending.filter(({ isFinal, race }) => !isFinal && !race.isLeftInRace));
+  }
+
+  /** Throws a final failure that the handler has left to a `catch` callback. Returns false without one. */
+  throwToCallback(): boolean {
+    const step = this.pending.find((one) => isThrowable(one) && one.race.hasErrorCallback);
+    if (step === undefined || this.toRepeatAfterReturn !== undefined) return false;
+    this.throw(step);
+    return true;
+  }
+
+  /** Returns the error of a call that has finally failed, and that a returned handler has not seen. */
+  takeOverlooked(): unknown {
+    const unseen = this.rejections.find((call) => !call.race.isObserved && !this.isCovered(call));
+    if (unseen !== undefined) return unseen.thrown;
+    const step = this.pending.find((one) =>
+      one.isFinal && !one.race.isLeftInRace && !this.isCovered(one)
     );
+    return step && this.throw(step);
   }
 
-  noteRejection(call: FailedCall): void {
-    if (!call.race.isObserved) this.unobserved.push(call);
+  /** A handler that has caught one failure may leave the calls that it had made before unawaited. */
+  private isCovered({ race }: FailedCall): boolean {
+    return this.rejections.some((one) => one.race.isObserved && one.callCount >= race.callNumber);
+  }
+
+  noteRejection(rejection: Rejection): void {
+    this.rejections.push(rejection);
   }
 
   /** Returns a promise that rejects if the failure is thrown, and otherwise never settles. */
@@ -118,7 +159,8 @@ export class FailedSteps {
 
   /** The final failure that a step has had in an earlier run, and that no record shows yet. */
   deferredFailureOf(step: string): DeferredFailure | undefined {
-    return this.deferred.get(step);
+    const failure = this.deferred.get(step);
+    return failure && { ...failure, code: this.codes.get(step) };
   }
 
   /**
@@ -153,8 +195,9 @@ export class FailedSteps {
       await this.write(name, failure);
       this.deferred.noteStored(name);
     };
+    for (const { step, failure } of thrown) this.codes.set(step.name, failure.code);
     const writeAll = () => Promise.all(thrown.map(write));
-    const writing = this.deferred.save()?.then(writeAll) ?? writeAll();
+    const writing = this.saveCursors()?.then(writeAll) ?? writeAll();
     const storing = Promise.all([this.storing, writing]).then(() => {
       if (this.storing === storing) this.storing = null;
     });
@@ -172,9 +215,19 @@ export class FailedSteps {
   defer(): Promise<unknown> | null {
     for (const step of this.pending.filter(({ isFinal }) => isFinal)) {
       const finality = step.thrown instanceof PermanentError ? "permanent" : "exhausted";
-      this.deferred.add(step.name, { ...failureOf(step), finality });
+      this.addDeferred(step, finality);
     }
-    return this.deferred.save();
+    return this.saveCursors();
+  }
+
+  private addDeferred(step: FailedStep, finality: Finality): void {
+    const failure = failureOf(step);
+    this.codes.set(step.name, failure.code);
+    this.deferred.add(step.name, { ...failure, finality });
+  }
+
+  private saveCursors(): Promise<unknown> | null {
+    return this.codes.save()?.then(() => this.deferred.save()) ?? this.deferred.save();
   }
 
   /** Is called before the job dies, so that its retry runs the steps of those failures again. */
@@ -187,7 +240,7 @@ export class FailedSteps {
   private settleAll(): void {
     const steps = [...this.pending.filter(isThrowable), ...this.unstored.map(({ step }) => step)];
     for (const step of steps.length > 1 ? steps : []) {
-      this.deferred.add(step.name, { ...failureOf(step), finality: "settled" });
+      this.addDeferred(step, "settled");
     }
   }
 
@@ -210,11 +263,12 @@ export class FailedSteps {
     for (const step of this.pending.filter((one) => one.isFinal && matches(one))) this.throw(step);
   }
 
-  private throw(step: PendingStep): void {
+  private throw(step: PendingStep): StepError {
     this.pending.splice(this.pending.indexOf(step), 1);
     const failure = failureOf(step);
     const error = stepErrorOf(step.name, failure);
     this.unstored.push({ step, failure, error });
     step.reject(error);
+    return error;
   }
 }

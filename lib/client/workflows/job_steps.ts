@@ -34,7 +34,7 @@ import type { StandardSchema } from "../queues/standard_schema.ts";
 import { problemOfStepName } from "../../protocol/jobs/job_steps.ts";
 
 /** What the rest of the library may attach to a run. */
-export type RunHooks = Pick<RunSetup, "trace" | "prepareTopics" | "advice">;
+export type RunHooks = Pick<RunSetup, "trace" | "prepareTopics" | "readChild" | "advice">;
 
 /** The state of a run, and the classes that work on it. */
 interface RunParts {
@@ -67,10 +67,7 @@ export class JobSteps {
       job.ownLog.beginReplay(replayed, isInWait ?? false);
       this.built = this.build(steps);
     }
-    job.onInterrupted = () => {
-      this.setup.builtAdvice?.stop();
-      this.built?.state.scopes.discard();
-    };
+    job.onInterrupted = () => this.setup.builtAdvice?.stop();
     job.reasonToHold = (error, isFatal) => this.parts.ending.reasonToHold(error, isFatal);
   }
 
@@ -86,13 +83,8 @@ export class JobSteps {
     const state = new RunState(this.setup, delivered);
     const ending = new RunEnding(state);
     if (this.isDoneWithoutCalls) ending.noteDoneWithoutCalls();
-    return {
-      state,
-      steps: new StepCalls(state),
-      waits: new WaitCalls(state),
-      ending,
-      waived: [],
-    };
+    const steps = new StepCalls(state);
+    return { state, steps, waits: new WaitCalls(state, steps), ending, waived: [] };
   }
 
   get version(): number {
@@ -221,6 +213,7 @@ export class JobSteps {
     });
     this.parts.waived.push(name);
     state.uncalled.noteCall(name);
+    state.sent.waive(name);
     return state.names.has(name) || state.version.kindOfOpenWait(name) !== undefined;
   }
 
@@ -273,7 +266,7 @@ export class JobSteps {
     race = new RaceWatch(),
   ): Promise<Value> {
     const { state } = this.parts;
-    this.callCount += 1;
+    race.callNumber = this.callCount += 1;
     if (state.openWait?.name === name && state.openWait.race === null) {
       state.openWait.race = race;
       race.onRace(() => this.parts.waits.reportRace(name));
@@ -287,7 +280,7 @@ export class JobSteps {
       if (isLate || state.host.job.endReason !== null) tolerateUnhandled(error);
       if (error instanceof StepError && state.openWait) state.openWait.followsFailure = true;
       if (error instanceof StepError && error.step === name) state.names.noteFailure(name);
-      state.failed.noteRejection({ name, race, thrown: error });
+      state.failed.noteRejection({ name, race, thrown: error, callCount: this.callCount });
       this.parts.ending.reportIfRequested();
     });
   }

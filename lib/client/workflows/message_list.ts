@@ -62,11 +62,12 @@ export function messageOf(
 
 export class MessageList {
   readonly messages: SentMessage[] = [];
-  private readonly inputs: NonNullable<Outgoing["input"]>[] = [];
+  private readonly outgoing: Outgoing[] = [];
   private bytes = 0;
 
   /** Throws `message_too_large` if one request cannot carry the list with this message. */
-  add({ message, input }: Outgoing): void {
+  add(outgoing: Outgoing): void {
+    const { message } = outgoing;
     const bytes = this.bytes + bytesOfSent(message);
     const exceeded = exceededSendLimit(this.messages.length + 1, bytes);
     if (exceeded !== null) {
@@ -75,7 +76,24 @@ export class MessageList {
     }
     this.messages.push(message);
     this.bytes = bytes;
-    if (input !== undefined) this.inputs.push(input);
+    this.outgoing.push(outgoing);
+  }
+
+  addAll({ outgoing }: MessageList): void {
+    for (const one of outgoing) this.add(one);
+  }
+
+  /** Removes the messages from this position on, and returns them. */
+  take(from: number): MessageList {
+    const taken = new MessageList();
+    for (const one of this.outgoing.splice(from)) taken.add(one);
+    this.messages.splice(from);
+    this.bytes -= taken.bytes;
+    return taken;
+  }
+
+  private get inputs(): NonNullable<Outgoing["input"]>[] {
+    return this.outgoing.flatMap(({ input }) => input ?? []);
   }
 
   /** The queues and events that were given as objects, by their names. */

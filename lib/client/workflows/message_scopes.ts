@@ -1,11 +1,7 @@
-/**
- * This module decides to which step or attempt a message belongs, and warns about messages that are
- * discarded although no later run may send them again.
- */
+/** A message belongs to a step or to the attempt, which decides when it is sent. */
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { TrilogError } from "../../base/errors.ts";
-import { counted } from "../../base/text/units.ts";
 import { visible } from "../../base/text/visible.ts";
 import type { Requeue } from "../workers/job.ts";
 import { MessageList, type Outgoing } from "./message_list.ts";
@@ -32,10 +28,10 @@ export class Scope extends MessageList implements Caller {
   hasYielded = false;
   /** The messages of `sendAtEnd`, or null without any. */
   atEnd: { readonly list: MessageList; readonly ifDead: boolean[] } | null = null;
-  /** The number of messages that were sent after the run had read or saved a cursor. */
-  countAfterCursor = 0;
-  /** The number of those that a save has followed, so that a later run may skip their code. */
-  countBetweenSaves = 0;
+  /** Whether it has had a message since the last `drop`, even one that a save has taken. */
+  hasSent = false;
+  /** For each cursor that its code has read, the number of its messages that precede the first read. */
+  reads: Map<string, number> | null = null;
   /** The scope of the attempt to which this one belongs. */
   readonly attempt: Scope;
 
@@ -47,6 +43,28 @@ export class Scope extends MessageList implements Caller {
   ) {
     super();
     this.attempt = attempt ?? this;
+  }
+
+  override add(outgoing: Outgoing): void {
+    super.add(outgoing);
+    this.hasSent = true;
+  }
+
+  override take(from: number): MessageList {
+    this.reads?.forEach((count, cursor, reads) => reads.set(cursor, Math.min(count, from)));
+    return super.take(from);
+  }
+
+  /** Forgets its messages, because they have been sent. */
+  drop(): void {
+    this.take(0);
+    this.hasSent = false;
+  }
+
+  /** Returns the position of the first message whose code a later run may skip because of a cursor. */
+  positionAfterRead(cursor: string): number {
+    const isReadOutside = (this.outer?.positionAfterRead(cursor) ?? Infinity) < Infinity;
+    return this.reads?.get(cursor) ?? (isReadOutside ? 0 : Infinity);
   }
 
   /** Runs the handler or the function of a step in this scope. */
@@ -77,11 +95,9 @@ export class MessageScopes {
   private readonly unstoredSteps = new Set<Scope>();
   /** The calls by the values that they have returned. */
   private readonly requeues = new Map<unknown, RequeueCall>();
-  private hasUsedCursor = false;
   private isJobDone = false;
 
-  /** `warn` receives the rest of a sentence that begins with the job. */
-  constructor(readonly attempt: Scope, private readonly warn: (predicate: string) => void) {}
+  constructor(readonly attempt: Scope) {}
 
   get caller(): Caller {
     const scope = context.getStore();
@@ -128,7 +144,6 @@ export class MessageScopes {
   noteFailure(scope: Scope): void {
     scope.state = "threw";
     this.unstoredSteps.delete(scope);
-    this.warnAboutDiscarded([scope]);
   }
 
   /**
@@ -185,12 +200,12 @@ export class MessageScopes {
 
   /** With `atEnd`, the message waits for the end of the job. */
   add(scope: Scope, outgoing: Outgoing, atEnd?: { readonly ifDead: boolean }): void {
-    const { message } = outgoing;
-    if (this.isJobDone) {
-      return this.warn(
-        `has discarded a message to ${message.topic}, because the job had already ` +
-          "completed. Await the code that sends it before the handler returns",
-      );
+    // The messages of a step that has lost a race are discarded with its value.
+    if (this.isJobDone && scope === this.attempt) {
+      const reason = "the job has already completed. Await the code that sends the message " +
+        "before the handler returns";
+      const action = `Cannot send a message to ${outgoing.message.topic}`;
+      throw new TrilogError("fenced", `${action}: ${reason}`);
     }
     if (scope.state === "returned") {
       const reason = "its function has returned already. Await the code that sends the message";
@@ -202,44 +217,35 @@ export class MessageScopes {
       return void ifDead.push(atEnd.ifDead);
     }
     scope.add(outgoing);
-    if (this.hasUsedCursor) scope.countAfterCursor += 1;
   }
 
-  noteCursorRead(): void {
-    this.hasUsedCursor = true;
-  }
-
-  noteSave(): void {
-    this.hasUsedCursor = true;
+  /** The scopes to which the calling code may belong. */
+  private get candidates(): Scope[] {
     const own = openScopeOf(this.caller);
-    const scopes = own === null ? [this.attempt, ...this.openSteps] : [own];
-    for (const scope of scopes) scope.countBetweenSaves = scope.countAfterCursor;
+    if (own !== null) return [own];
+    return this.hasRunningSteps ? this.openSteps : [this.attempt];
   }
 
-  /** Is called when the attempt ends without completing its job. */
-  discard(): void {
-    this.warnAboutDiscarded([this.attempt, ...this.unstoredSteps]);
+  noteRead(cursor: string): void {
+    for (const scope of this.candidates) {
+      const reads = scope.reads ??= new Map();
+      if (!reads.has(cursor)) reads.set(cursor, scope.messages.length);
+    }
+  }
+
+  /** Returns the scope of a save's caller if it has sent messages since it first read the cursor. */
+  senderBeforeSave(cursor: string): Scope | null {
+    const readers = this.candidates.filter((one) => one.positionAfterRead(cursor) < Infinity);
+    const sender = readers.find((one) => one.positionAfterRead(cursor) < one.messages.length);
+    if (sender === undefined || readers.length === 1) return sender ?? null;
+    const reason = "it was called through a limiter, a pool or a callback while several steps " +
+      "were running, so its messages are unknown. Pass them to job.save, in its option messages";
+    throw invalidCall("save cursor", cursor, reason);
   }
 
   /** Is called when the attempt is about to complete its job. */
   complete(): void {
     this.isJobDone = true;
-    for (const { stepName, messages: { length } } of this.openSteps) {
-      if (length === 0) continue;
-      const messages = `${counted(length, "message")} of step ${visible(stepName!)}`;
-      this.warn(`has discarded ${messages}, because its handler did not await that step`);
-    }
-  }
-
-  private warnAboutDiscarded(scopes: readonly Scope[]): void {
-    const count = scopes.reduce((sum, scope) => sum + scope.countBetweenSaves, 0);
-    for (const scope of scopes) scope.countBetweenSaves = 0;
-    if (count === 0) return;
-    this.warn(
-      `has discarded ${counted(count, "message")} that it sent between two calls of job.save. ` +
-        "To store such messages together with the cursor, pass them to job.save, in its option " +
-        "messages",
-    );
   }
 }
 

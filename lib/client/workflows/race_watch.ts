@@ -110,6 +110,8 @@ Object.defineProperty(WatchedPromise.prototype, "constructor", {
 export class RaceWatch {
   /** Whether the handler has received the value or the error of a step. */
   isFinished = false;
+  /** The position of the call among those of its run. */
+  callNumber = 0;
   private readonly usage = new Usage();
   private readonly reactions = this.usage.reactions;
   private consumerListener: (() => void) | null = null;
@@ -167,6 +169,16 @@ export class RaceWatch {
   /** Whether the step has lost its races, and the handler does not await it besides. */
   get isOutrun(): boolean {
     return this.hasLost && !this.isAwaited;
+  }
+
+  /** Whether only races use the step, so that the handler's return shows that it has lost them. */
+  get isLeftInRace(): boolean {
+    return !this.isAwaited && (this.hasLost || this.isRacing);
+  }
+
+  /** Whether the application has passed a function of its own to `catch`. */
+  get hasErrorCallback(): boolean {
+    return this.reactions.some(({ reject }) => typeof reject === "function" && !isBuiltIn(reject));
   }
 
   /** Whether another step's error has rejected each `Promise.all` and `Promise.race` that uses the step. */

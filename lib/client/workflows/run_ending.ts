@@ -73,13 +73,21 @@ export class RunEnding {
   }
 
   /** Settles once the run has nothing left to start, so that no step runs twice. */
-  async finish(ending: Ending): Promise<unknown> {
+  async finish(ofHandler: Ending): Promise<unknown> {
     const { state } = this;
+    let ending = ofHandler;
     state.uncalled.stop();
     const followsRequest = state.requested !== null;
     const hasResult = "output" in ending && !followsRequest;
     this.checkOpenWait(hasResult);
     state.phase = hasResult && state.mistake === null ? "returned" : "failed";
+    if (state.phase === "returned" && (state.order.isBusy || state.failed.hasAny)) {
+      ending = await this.finishUnawaited() ?? ending;
+    }
+    if (state.phase === "returned" && state.childError !== null) {
+      state.mistake ??= { error: state.childError, mayBeInStep: false };
+    }
+    if (state.mistake !== null || "error" in ending) state.phase = "failed";
     await this.finishBranches(ending);
     state.isOver = true;
     if (state.mistake !== null) throw state.mistake.error;
@@ -94,8 +102,23 @@ export class RunEnding {
     if (state.scopes.attempt.messages.length > 0) await state.prepare(state.scopes.attempt);
     if (state.host.job.endReason !== null) return ending.output;
     state.scopes.complete();
-    for (const predicate of state.failed.warnings) state.warn(predicate);
     return ending.output;
+  }
+
+  /** Lets the calls of a handler that has returned end, and returns the failure of one, if any. */
+  private async finishUnawaited(): Promise<Ending | null> {
+    const { state, state: { failed, host: { job } } } = this;
+    const mayGoOn = () =>
+      state.mistake === null && state.requested === null && job.endReason === null;
+    const { openWait } = state;
+    if (state.order.isBusy) await state.idle();
+    while (mayGoOn() && failed.throwToCallback()) await state.idle();
+    if (!mayGoOn()) return null;
+    const step = failed.toRepeatAfterReturn;
+    if (step !== undefined) return { error: step.thrown, step };
+    if (state.openWait !== openWait) this.checkOpenWait(true);
+    const error = state.mistake === null ? failed.takeOverlooked() : undefined;
+    return error === undefined ? null : { error };
   }
 
   /** Reports a handler that has ended during a wait. */

@@ -13,6 +13,13 @@ export type Ending = { readonly output: unknown } | {
   readonly step?: FailedStep;
 };
 
+/** What a child's queue knows about it. `value` is the JSON text of its result. */
+export interface ChildStatus {
+  readonly state: string;
+  readonly value: string | null;
+  readonly error: string | null;
+}
+
 const UNDECLARED = new QueueAdvice();
 
 export class RunSetup {
@@ -20,6 +27,8 @@ export class RunSetup {
   trace: AttemptTrace | null = null;
   /** Creates the topics of messages before they are stored. */
   prepareTopics: ((list: MessageList, isRetry: boolean) => Promise<void> | void) | null = null;
+  /** Reads a child by its address. */
+  readChild: ((address: string) => Promise<ChildStatus> | ChildStatus) | null = null;
   /** Ends the wait for the handler. It is null until the handler runs, and only its first call counts. */
   endRun: ((ending: Ending) => void) | null = null;
   queueAdvice: QueueAdvice = UNDECLARED;

@@ -8,13 +8,16 @@ import { printable, visible } from "../../base/text/visible.ts";
 import type { SentMessage } from "../../protocol/jobs/job_messages.ts";
 import type { AttemptTrace } from "../tracing/attempt_trace.ts";
 import type { Requeue } from "../workers/job.ts";
+import type { ChildError } from "./child_error.ts";
 import { DeferredFailures, FAILURES_CURSOR } from "./deferred_failures.ts";
 import { type FailedStep, FailedSteps, stepErrorOf } from "./failed_steps.ts";
+import { CODES_CURSOR, FailureCodes } from "./failure_codes.ts";
 import { Interruptions } from "./interruptions.ts";
 import { MessageList } from "./message_list.ts";
 import { MessageScopes } from "./message_scopes.ts";
 import { RaceWatch } from "./race_watch.ts";
 import type { RunSetup } from "./run_setup.ts";
+import { SentMessages } from "./sent_messages.ts";
 import type { StepAdvice } from "./step_advice.ts";
 import type { StepFailure } from "./step_error.ts";
 import type { StepHost } from "./step_host.ts";
@@ -69,23 +72,29 @@ export class RunState {
   mistake: { readonly error: Error; readonly mayBeInStep: boolean } | null = null;
   /** The retry or release that the handler has asked for. It waits for the running steps. */
   requested: Requeue | null = null;
+  /** The error for the failed children at which the handler has not looked yet. */
+  childError: ChildError | null = null;
+  private readonly codes: FailureCodes;
+  private sentMessages: SentMessages | null = null;
   private saveCount = 0;
   private isAwaitingIdle = false;
 
   constructor(readonly setup: RunSetup, steps: readonly DeliveredStep[]) {
     const host = this.host = setup.host;
-    this.scopes = new MessageScopes(setup.scope, (predicate) => this.warn(predicate));
+    this.scopes = new MessageScopes(setup.scope);
     this.names = new StepNames(steps);
     this.order = new StepOrder(host.clock, steps.length);
     this.interruptions = new Interruptions(host.clock, host.interruptedAfter ?? null);
     this.races = new TimerRaces(host.clock);
-    const cursor = steps.find(({ name, kind }) => name === FAILURES_CURSOR && kind === "cursor");
-    // A job that dies still updates this cursor, although its run is over.
-    const deferred = new DeferredFailures(
-      cursor?.value,
-      (text) => this.write(this.saveOf(FAILURES_CURSOR, text), []),
+    // A job that dies still updates these cursors, although its run is over.
+    const save = (name: string, text: string) => this.write(this.saveOf(name, text), []);
+    this.codes = new FailureCodes(this.names.valueOfCursor(CODES_CURSOR), save);
+    const deferred = new DeferredFailures(this.names.valueOfCursor(FAILURES_CURSOR), save);
+    this.failed = new FailedSteps(
+      deferred,
+      this.codes,
+      (name, error) => this.storeFailure(name, error),
     );
-    this.failed = new FailedSteps(deferred, (name, error) => this.storeFailure(name, error));
     const ofEarlierRuns = steps.filter(({ name }) => !host.givenSteps?.has(name));
     this.uncalled = new UncalledSteps(host, ofEarlierRuns);
     this.version = new RunVersion(host, this.uncalled);
@@ -97,6 +106,10 @@ export class RunState {
 
   get advice(): StepAdvice {
     return this.setup.advice;
+  }
+
+  get sent(): SentMessages {
+    return this.sentMessages ??= new SentMessages(this);
   }
 
   get hasHandlerEnded(): boolean {
@@ -121,6 +134,13 @@ export class RunState {
     }
   }
 
+  /** Precedes a new call of the handler. */
+  requireCheckedChildren(): void {
+    if (this.childError === null) return;
+    this.noteMistake(this.childError);
+    throw this.childError;
+  }
+
   noteMistake(error: Error): void {
     const mayBeInStep = this.scopes.caller.place !== "handler" ||
       this.mistake?.mayBeInStep === true;
@@ -136,7 +156,8 @@ export class RunState {
       this.host.job.ownLog.recordStoredResult();
       this.interruptions.noteResult(position);
       if (!error) return value;
-      throw stepErrorOf(name, { ...error, mayHaveSucceeded: error.may_have_succeeded });
+      const code = this.codes.get(name);
+      throw stepErrorOf(name, { ...error, code, mayHaveSucceeded: error.may_have_succeeded });
     });
   }
 
@@ -232,7 +253,8 @@ export class RunState {
     if (this.mistake?.mayBeInStep) return 0;
     if (race === null) return Infinity;
     const hasReturned = this.phase === "returned";
-    if (hasReturned && !race.hasLost && race.isRacing) this.advice.timerInRace();
+    if (hasReturned && !race.isLeftInRace) return Infinity;
+    if (hasReturned && !race.hasLost) this.advice.timerInRace();
     if (hasReturned || race.hasLost) return LOSER_PATIENCE_MS;
     const mayHaveTimedOut = this.phase === "failed" && !this.hasStepFailed && race.isWrapped;
     if (!race.isRacing && !mayHaveTimedOut) return Infinity;
@@ -299,7 +321,7 @@ export class RunState {
     return this.version.send(request, resultOf);
   }
 
-  private async storeFailure(name: string, error: StepFailure): Promise<void> {
+  private async storeFailure(name: string, { code: _, ...error }: StepFailure): Promise<void> {
     await this.store({ kind: "step", name, error });
     const reason = printable(`${error.name}: ${error.message}`);
     this.warn(

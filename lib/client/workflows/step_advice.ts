@@ -85,15 +85,6 @@ export class StepAdvice {
     );
   }
 
-  omittedOutcomes(wait: string): void {
-    this.once(
-      "omitted outcomes",
-      `has received outcomes without their results or errors in ${visible(wait)} (isOmitted is ` +
-        "true), because the results of all its children share less than 512 KiB. Return smaller " +
-        "results, or call job.restart (continue-as-new) between the calls of job.children",
-    );
-  }
-
   ignoredTimeout(step: string): void {
     this.once(
       "timeout",

@@ -54,6 +54,7 @@ export class StepCalls {
     if (ended !== undefined) return state.replay(ended);
     state.host.job.ownLog.endReplay();
     if (state.setsFailureAside) {
+      state.requireCheckedChildren();
       const { retries, timeoutMs } = options === undefined
         ? NO_LIMITS
         : state.checked(() => this.limitsOf(name, options));
@@ -74,7 +75,9 @@ export class StepCalls {
     const { state } = this;
     state.checked(() => {
       const outgoing = outgoingOf(state.host, topic, value, options);
-      state.scopes.add(scope ?? state.scopes.implied(), outgoing);
+      const sender = scope ?? state.scopes.implied();
+      if (sender === state.scopes.attempt) state.requireCheckedChildren();
+      state.scopes.add(sender, outgoing);
       state.trace?.create(outgoing.message);
     });
   }

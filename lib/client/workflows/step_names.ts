@@ -67,6 +67,11 @@ export class StepNames {
     return this.ended.has(name);
   }
 
+  valueOfCursor(name: string): unknown {
+    const ended = this.ended.get(name);
+    return ended?.kind === "cursor" ? ended.value : undefined;
+  }
+
   /** Lets the handler repeat a call that has failed. */
   release(name: string): void {
     this.used.delete(name);

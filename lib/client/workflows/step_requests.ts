@@ -75,12 +75,16 @@ export function storableResult(host: StepHost, value: unknown, owner: string): s
   }
 }
 
-/** The worker keeps its jobs during an outage, so creating a topic must not fail an attempt. */
-export function patiently({ clock, job }: StepHost, create: () => unknown): Promise<unknown> {
-  return repeatDuringOutage(clock, () => job.endReason === null, create);
+/** The worker keeps its jobs during an outage, so a request that meets one must not fail an attempt. */
+export function patiently<Value>(
+  { clock, job }: StepHost,
+  request: () => Value | Promise<Value>,
+): Promise<Value> {
+  return repeatDuringOutage(clock, () => job.endReason === null, request);
 }
 
-function fatal({ job }: StepHost, message: string): PermanentError {
+/** Makes the job dead until someone retries it, and returns the error to throw. */
+export function fatal({ job }: StepHost, message: string): PermanentError {
   const error = awaitingRepair(new PermanentError(message));
   job.reject({ error }).catch(ignoreBecause("the worker handles a failed report"));
   return error;

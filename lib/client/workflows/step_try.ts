@@ -24,10 +24,10 @@ export class StepTry {
   /** Throws if the function must not run. `earlier` is the final failure of an earlier run. */
   begin(earlier: DeferredFailure | undefined): void {
     if (earlier !== undefined) {
-      const { name, message, mayHaveSucceeded, finality } = earlier;
+      const { name, message, code, mayHaveSucceeded, finality } = earlier;
       [this.attempt, this.mayHaveSucceeded] = [Infinity, mayHaveSucceeded];
       const error = finality === "exhausted" ? new Error(message) : new PermanentError(message);
-      throw Object.assign(error, { name, stack: `${name}: ${message}` });
+      throw Object.assign(error, { name, code, stack: `${name}: ${message}` });
     }
     if (this.job.isDraining) {
       this.requeue = this.job.requeueOf("release", {});

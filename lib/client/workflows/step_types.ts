@@ -21,8 +21,8 @@ export type Destination<Input = unknown> =
 /** What the function of a step receives. */
 export interface RunningStep extends StepContext {
   /**
-   * Sends a message exactly once, when this step is stored. Unlike `job.send`, it also knows its step
-   * behind a limiter, a pool or a callback. It takes the same arguments.
+   * Sends a message exactly once, when this step or its next save is stored. Unlike `job.send`, it
+   * also knows its step behind a limiter, a pool or a callback. It takes the same arguments.
    */
   send<Input>(
     this: void,
@@ -173,7 +173,10 @@ export interface SaveOptions<Topic extends Destination = string> {
   readonly messages?: readonly MessageToSend<Topic>[] | undefined;
 }
 
-/** How a child has ended. */
+/**
+ * How a child has ended. If one is not done, the handler must read the `state` or the `error` of such a
+ * child before it goes on, or the job is dead with a `ChildError`.
+ */
 export interface ChildOutcome<Result = unknown> {
   /** The address of the child, or null if its topic was deleted before it was stored. */
   readonly address: string | null;
@@ -183,12 +186,14 @@ export interface ChildOutcome<Result = unknown> {
   readonly result: Result | undefined;
   /** The first 200 characters of the last error of a child that is not done, or null. */
   readonly error: string | null;
-  /** Whether the result or the error was left out, because the parent's steps had no room for it. */
+  /** It is true only in the replay of a job that release 0.10.0 has let go on without this result or error. */
   readonly isOmitted: boolean;
 }
 
 /** A child in the timeline of its parent. */
-export interface TimelineChild extends Omit<ChildOutcome, "state"> {
+export interface TimelineChild extends Omit<ChildOutcome, "state" | "isOmitted"> {
+  /** Whether the result or the error is not shown here, because the wait had no room for it. */
+  readonly isOmitted: boolean;
   /** The work group that runs the child. */
   readonly group: string;
   /** How the child has ended, or null if it has not. Its address is null until it is stored. */

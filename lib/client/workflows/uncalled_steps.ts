@@ -8,6 +8,7 @@
 import { visible } from "../../base/text/visible.ts";
 import type { Timer } from "../../base/time/clock.ts";
 import { WAKE_SIGNAL } from "../../protocol/jobs/job_steps.ts";
+import { isResultsStep } from "../../protocol/jobs/library_entries.ts";
 import { MismatchError } from "../workers/job_errors.ts";
 import type { StepHost } from "./step_host.ts";
 import type { DeliveredStep } from "./step_names.ts";
@@ -16,10 +17,13 @@ import type { DeliveredStep } from "./step_names.ts";
 const PATIENCE_MS = 5_000;
 
 export function isEntryOfHandler({ name, kind }: Pick<DeliveredStep, "name" | "kind">): boolean {
-  return kind !== "cursor" && !(kind === "signal" && name.startsWith(`${WAKE_SIGNAL} `));
+  const isWake = kind === "signal" && name.startsWith(`${WAKE_SIGNAL} `);
+  return kind !== "cursor" && !isWake && !isResultsStep({ name, kind });
 }
 
 export class UncalledSteps {
+  /** The name of the last step or wait that earlier runs have begun. */
+  readonly newest: string | undefined;
   /** The entries that the handler must call, and has neither called nor waived. */
   private readonly required = new Map<string, DeliveredStep>();
   private readonly version: number;
@@ -35,6 +39,7 @@ export class UncalledSteps {
     const { version, openWaits } = host.versioned;
     this.version = version;
     const entries: DeliveredStep[] = [...steps.filter(isEntryOfHandler), ...openWaits];
+    this.newest = entries.at(-1)?.name;
     const required = entries.filter(({ kind, error }, at) =>
       version > 0 || kind !== "step" || error || at === entries.length - 1
     );

@@ -22,11 +22,12 @@ export type WaitFields = Partial<
   >
 >;
 
-const NO_RESULT: Omit<ChildOutcome, "address" | "state"> = {
-  result: undefined,
-  error: null,
-  isOmitted: false,
-};
+/** A child in the answer of a wait. `omitted` means that the record had no room for its fields. */
+export interface StoredOutcome extends Pick<ChildOutcome, "address" | "state"> {
+  readonly result?: unknown;
+  readonly error?: string | null;
+  readonly omitted: boolean;
+}
 
 /**
  * A negative duration is a deadline that has passed. A job that wakes from a wait for
@@ -98,17 +99,17 @@ export function requireRoomForChildren(name: string, messages: readonly SentMess
 }
 
 export function childOutcomesOf(
-  answer: unknown,
+  outcomes: readonly StoredOutcome[],
   sources: readonly ChildSource<unknown>[],
 ): Promise<ChildOutcome[]> {
-  const outcomes = answer as (Omit<ChildOutcome, "isOmitted"> & { omitted: boolean })[];
-  return Promise.all(outcomes.map(async ({ omitted, ...outcome }, at) => {
+  return Promise.all(outcomes.map(async (outcome, at) => {
+    const { address, state, error = null, omitted } = outcome;
     // A deployment may have changed the list since the children were created.
     const isOwn = (source?: ChildSource<unknown>) =>
-      source !== undefined && outcome.address?.startsWith(`${source.queue}/`);
+      source !== undefined && address?.startsWith(`${source.queue}/`);
     const source = isOwn(sources[at]) ? sources[at] : sources.find(isOwn);
-    const decode = outcome.state === "done" && !omitted && source?.decode;
+    const decode = state === "done" && !omitted && source?.decode;
     const result = decode ? await decode(outcome.result) : outcome.result;
-    return { ...NO_RESULT, ...outcome, result, isOmitted: omitted };
+    return { address, state, result, error, isOmitted: omitted };
   }));
 }

@@ -19,6 +19,7 @@ import { type ParentLink, parentLink } from "../../protocol/jobs/parent_link.ts"
 import { WORKFLOWS_LEVEL } from "../../base/stored_levels.ts";
 import { type EndMessage, type Lifetime, lifetimeField } from "../../protocol/jobs/job_versions.ts";
 import { bytesOfSent } from "../../protocol/jobs/job_messages.ts";
+import { isLibraryEntry } from "../../protocol/jobs/library_entries.ts";
 import { STEP_BYTES } from "../../protocol/jobs/record_limit.ts";
 import { type LargeValue, valueReferenceField } from "../../protocol/jobs/large_values.ts";
 
@@ -247,6 +248,10 @@ export function refusesSignal(record: JobRecord | undefined, name: string): bool
 
 export function hasStoredFailure(record: Pick<JobRecord, "steps"> | undefined): boolean {
   return record?.steps.some(({ error }) => error !== null) ?? false;
+}
+
+export function hasLibraryEntries(record: Pick<JobRecord, "steps"> | undefined): boolean {
+  return record?.steps.some(isLibraryEntry) ?? false;
 }
 
 export function hasLargeValues(record: Pick<JobRecord, "steps"> | null | undefined): boolean {

@@ -1,8 +1,8 @@
 /**
  * Some workers would misread the record of a job: those with too low a version, those that ignore
- * steps, and those that would take a stored failure for a value or a large value for none. A job that
- * is next in line for such a worker is postponed, so that the jobs behind it still run. So is one that
- * must wait for a cancelled job (`replacements.ts`).
+ * steps, and those that would take a stored failure for a value, a large value for none, or a sent
+ * message for an unsent one. A job that is next in line for such a worker is postponed, so that the
+ * jobs behind it still run. So is one that must wait for a cancelled job (`replacements.ts`).
  */
 
 import type { BatchRecord } from "../../protocol/batch/batch_reader.ts";
@@ -14,6 +14,7 @@ import { roundedDueTime } from "../jobs/work_rules.ts";
 import {
   hasBegun,
   hasLargeValues,
+  hasLibraryEntries,
   hasStoredFailure,
   type JobRecord,
   lifetimeOf,
@@ -26,8 +27,11 @@ const DELAY_PER_JOB_MS = 10;
 const MIN_DELAY_MS = 1_000;
 const MAX_DELAY_MS = 60_000;
 
-type Abilities = Pick<WorkRequest, "version" | "knowsSteps" | "knowsFailures" | "knowsLargeValues">;
-type Ability = "steps" | "failures" | "large_values";
+type Abilities = Pick<
+  WorkRequest,
+  "version" | "knowsSteps" | "knowsFailures" | "knowsLargeValues" | "knowsLibraryEntries"
+>;
+type Ability = "steps" | "failures" | "large_values" | "library_entries";
 /** What a job needs of its worker: a lowest version, or an ability of its library. */
 type Need = number | Ability;
 
@@ -38,6 +42,9 @@ const MISSING_ABILITIES: Record<Ability, string> = {
     "sends the header Trilog-Knows-Failures",
   large_values: "large values, which this worker cannot read. They wait for a worker that " +
     "sends the header Trilog-Knows-Large-Values",
+  library_entries: "sent messages before a wait, or stored the results of their children, which " +
+    "this worker would not notice. They wait for a worker with a newer library, or one that " +
+    "sends the header Trilog-Knows-Library-Entries",
 };
 
 const UNREPLAYABLE =
@@ -54,14 +61,17 @@ export class PostponedJobs {
 
   /** Returns an ability that a worker lacks, and that some unfinished job of its group needs. */
   missingAbilityOf(
-    { group, knowsSteps, knowsFailures, knowsLargeValues }: WorkRequest,
+    { group, knowsSteps, knowsFailures, knowsLargeValues, knowsLibraryEntries }: WorkRequest,
   ): Ability | null {
     const { machine } = this;
-    if ((knowsSteps && knowsFailures && knowsLargeValues) || machine.records.isEmpty) return null;
+    const knowsAll = knowsSteps && knowsFailures && knowsLargeValues && knowsLibraryEntries;
+    if (knowsAll || machine.records.isEmpty) return null;
     const stored = machine.sharePartitionsOf(group).map(({ number }) => machine.records.of(number));
     if (!knowsSteps && stored.some((one) => one?.begunCount)) return "steps";
     if (!knowsFailures && stored.some((one) => one?.failedCount)) return "failures";
-    return !knowsLargeValues && stored.some((one) => one?.largeValueBytes) ? "large_values" : null;
+    if (!knowsLargeValues && stored.some((one) => one?.largeValueBytes)) return "large_values";
+    const isNeeded = stored.some((one) => one?.libraryEntryCount);
+    return !knowsLibraryEntries && isNeeded ? "library_entries" : null;
   }
 
   /** Postpones a due job if a worker must not get it, and returns whether it has done so. */
@@ -150,5 +160,6 @@ function unmetNeedOf(worker: Abilities, record: JobRecord | undefined): Need | n
   // A hold stores no version, and a worker without one would do what the hold has prevented.
   if (worker.version === 0 && mismatch?.isHeld) return 1;
   if (!worker.knowsFailures && hasStoredFailure(record)) return "failures";
-  return !worker.knowsLargeValues && hasLargeValues(record) ? "large_values" : null;
+  if (!worker.knowsLargeValues && hasLargeValues(record)) return "large_values";
+  return !worker.knowsLibraryEntries && hasLibraryEntries(record) ? "library_entries" : null;
 }

@@ -8,6 +8,7 @@ import type { StateReader } from "../../consensus/multiraft/snapshots/state_stre
 import {
   awaitsCancellation,
   bytesOfLargeValues,
+  hasLibraryEntries,
   hasStoredFailure,
   isOpen,
   isVersioned,
@@ -51,6 +52,8 @@ export class PartitionRecords {
   childCount = 0;
   /** The number of jobs that have a stored failure. */
   failedCount = 0;
+  /** The number of jobs that have entries which only newer workers know. */
+  libraryEntryCount = 0;
   /** The number of messages that the ends of the jobs will send. */
   endMessageCount = 0;
   /** The number of jobs that have restarted. */
@@ -66,6 +69,7 @@ export class PartitionRecords {
     if (hasRun || signals.length > 0) this.begunCount += sign;
     if (link !== null) this.childCount += sign;
     if (hasStoredFailure(record)) this.failedCount += sign;
+    if (hasLibraryEntries(record)) this.libraryEntryCount += sign;
     this.flagSum += sign * (2 * ((interruptedAfter ?? -1) + 1) + Number(record.hasReportedDeath));
     for (const { refuseLate } of steps) if (refuseLate) this.flagSum += sign;
     // A restore marks every record as interrupted, even if no worker has received its job.

@@ -40,6 +40,7 @@ export interface HttpRequest {
     readonly "trilog-knows-failures"?: string | string[] | undefined;
     readonly "trilog-takes-deaths"?: string | string[] | undefined;
     readonly "trilog-knows-large-values"?: string | string[] | undefined;
+    readonly "trilog-knows-library-entries"?: string | string[] | undefined;
     readonly "trilog-pin"?: string | string[] | undefined;
     readonly "trilog-partition-id"?: string | string[] | undefined;
     readonly "trilog-allow-stale"?: string | string[] | undefined;

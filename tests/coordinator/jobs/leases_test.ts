@@ -70,6 +70,7 @@ Deno.test("a retried request is answered with the current lease length", async (
     warning: null,
     storesLargeValues: false,
     hasUnseenDeaths: false,
+    guardsLibraryEntries: false,
   });
 });
 

@@ -19,7 +19,12 @@ import {
 const DEADLINE_MS = 20_000;
 
 /** The abilities of a Kafka share consumer, and of `trilog work`. */
-export const WITHOUT_STEPS = { knowsSteps: false, knowsFailures: false, knowsLargeValues: false };
+export const WITHOUT_STEPS = {
+  knowsSteps: false,
+  knowsFailures: false,
+  knowsLargeValues: false,
+  knowsLibraryEntries: false,
+};
 
 export class RawWorker {
   private readonly id: string;
@@ -40,6 +45,7 @@ export class RawWorker {
       ...{ settings: UNCHANGED_SETTINGS, results: [], sequence: 0, leased: null, progress: null },
       ...{ maxJobs: 0, maxBytes: 1_000_000, maxWaitMs: 0, immediate: null, version: 0 },
       ...{ knowsSteps: true, isLibrary: false, knowsFailures: true, knowsLargeValues: true },
+      knowsLibraryEntries: true,
       ...this.fields,
       ...fields,
     }, DEADLINE_MS);

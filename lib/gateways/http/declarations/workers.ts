@@ -247,6 +247,10 @@ export const WORKER_ROUTES = {
         "With `true`, the worker handles an `error` in `steps`. Only such workers get jobs that have one.",
       ),
       ...largeValuesHeader,
+      "Trilog-Knows-Library-Entries": optional(
+        text,
+        "With `true`, the worker honours the cursor `trilog-sent` and the steps `trilog-results`. Only such workers get jobs that have them.",
+      ),
       "Trilog-Takes-Deaths": optional(text, "With `true`, the response may have `deaths`."),
     },
     takes: {
@@ -285,6 +289,10 @@ export const WORKER_ROUTES = {
       stores_large_values: optional(
         flag,
         "With `Trilog-Knows-Large-Values`, true if a step may return 4 MiB.",
+      ),
+      guards_library_entries: optional(
+        flag,
+        "With `Trilog-Knows-Library-Entries`, true if the worker may save the cursor `trilog-sent`.",
       ),
       repeated: optional(
         flag,

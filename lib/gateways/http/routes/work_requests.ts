@@ -62,6 +62,7 @@ export function sendWorkRequest(
     isLibrary: false,
     knowsFailures: exchange.headers["trilog-knows-failures"] === "true",
     knowsLargeValues: knowsLargeValues(exchange),
+    knowsLibraryEntries: exchange.headers["trilog-knows-library-entries"] === "true",
     version: work.maxJobs ? exchange.parameters.optionalWhole("version") ?? 0 : 0,
     ...work,
     group,

@@ -95,6 +95,7 @@ export function workHandlers(client: ApiClient): Handlers<typeof WORKER_ROUTES> 
         ...response.log !== null && { keeps_logs: true },
         ...response.storesLargeValues && knowsLargeValues(exchange) &&
           { stores_large_values: true },
+        ...response.guardsLibraryEntries && { guards_library_entries: true },
         ...response.highestSequence > 0 && { repeated: true },
         ...immediate !== null && { may_prefetch: response.mayPrefetch },
         ...immediate !== null && response.isFair && { fair: true },

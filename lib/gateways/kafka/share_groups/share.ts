@@ -423,6 +423,7 @@ class ShareRequests {
       knowsSteps: false,
       knowsFailures: false,
       knowsLargeValues: false,
+      knowsLibraryEntries: false,
       version: 0,
       isLibrary: false,
       settings: isFirstRequest ? await initialSettings(this.host, group) : UNCHANGED_SETTINGS,

@@ -124,6 +124,7 @@ export async function changeShareGroup(
     knowsSteps: false,
     knowsFailures: false,
     knowsLargeValues: false,
+    knowsLibraryEntries: false,
     version: 0,
     isLibrary: false,
   };

@@ -85,7 +85,8 @@ function olderWorkers({ group, terms, postponedJobs }: Report): Statement | null
       "delivers a job that has begun only to workers that support its steps, failures and values",
     advice:
       "Nothing is lost. Start a worker with one of trilog's libraries, or an HTTP worker that " +
-      "sends Trilog-Knows-Failures and Trilog-Knows-Large-Values. To see the jobs",
+      "sends Trilog-Knows-Failures, Trilog-Knows-Large-Values and Trilog-Knows-Library-Entries. " +
+      "Libraries of 0.10.0 must be upgraded. To see the jobs",
     args: `job list ${argumentWord(group)} --state delayed`,
   };
 }

@@ -26,8 +26,12 @@ _SHORT_POLL_SECONDS = 1
 _OUTAGE_SECONDS = 3
 _WARNING_INTERVAL_SECONDS = 3600
 _NO_JOBS = {"max": 0, "immediate": 0}
-#: Only a worker that says so gets the jobs that have stored the failure of a step, or large values.
-_CAPABILITIES = {"trilog-knows-failures": "true", "trilog-knows-large-values": "true"}
+#: Only a worker that says so gets the jobs whose records have such parts.
+_CAPABILITIES = {
+    "trilog-knows-failures": "true",
+    "trilog-knows-large-values": "true",
+    "trilog-knows-library-entries": "true",
+}
 _WITH_DEATHS = {**_CAPABILITIES, "trilog-takes-deaths": "true"}
 
 

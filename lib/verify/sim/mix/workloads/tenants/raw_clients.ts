@@ -181,6 +181,7 @@ const EMPTY_REQUEST = {
   knowsSteps: false,
   knowsFailures: false,
   knowsLargeValues: false,
+  knowsLibraryEntries: false,
   version: 0,
   isLibrary: false,
 };

@@ -1,0 +1,41 @@
+/** A failed child counts like an unhandled rejection until its parent has looked at it. */
+
+import { groupedNumber } from "../../base/text/units.ts";
+import { printable, visible } from "../../base/text/visible.ts";
+import { ChildError } from "./child_error.ts";
+import type { ChildOutcome } from "./step_types.ts";
+
+const MAX_NAMED_CHILDREN = 3;
+const INSPECT = Symbol.for("nodejs.util.inspect.custom");
+
+/** Returns the error of a parent that overlooks these children, or null if all are done. */
+export function childErrorOf(wait: string, outcomes: readonly ChildOutcome[]): ChildError | null {
+  const failed = outcomes.filter(({ state }) => state !== "done");
+  if (failed.length === 0) return null;
+  const named = failed.slice(0, MAX_NAMED_CHILDREN).map(({ address, state, error }) =>
+    `${address ?? "a child"} is ${state}${error === null ? "" : ` (${printable(error)})`}`
+  );
+  const rest = failed.length - named.length;
+  if (rest > 0) named.push(`${groupedNumber(rest)} more are not done`);
+  return new ChildError(
+    `Cannot continue after the children of ${visible(wait)}: the handler has not checked their ` +
+      "outcomes. Read the state of each outcome before the next step, wait, message or return, " +
+      `and then retry this job. ${named.join("; ")}`,
+  );
+}
+
+/** Returns an outcome that reports each read of its failure. Printing it is no read. */
+export function watchedOutcome(outcome: ChildOutcome, onRead: () => void): ChildOutcome {
+  if (outcome.state === "done") return outcome;
+  const watched = (name: "state" | "error"): PropertyDescriptor => ({
+    get() {
+      onRead();
+      return outcome[name];
+    },
+  });
+  return Object.defineProperties({ ...outcome }, {
+    state: watched("state"),
+    error: watched("error"),
+    [INSPECT]: { value: () => outcome },
+  });
+}
