@@ -1,4 +1,4 @@
-"""Finds the part of a value that its receiver would get changed, and tells the sender."""
+"""Finds the part of a value that its receiver would get changed, and refuses the value."""
 
 import dataclasses
 import json
@@ -9,7 +9,7 @@ from enum import Enum
 from typing import Any
 
 from ._constraints import violations
-from ._errors import TrilogError, invalid
+from ._errors import TrilogError
 from ._json import MAX_VALUE_BYTES, convert, dumps, dumps_with_pydantic, parsed_value
 
 log = logging.getLogger("trilog")
@@ -23,22 +23,26 @@ _MISSING = object()
 _warned: set[tuple[str, str, str]] = set()
 
 
+class ChangedValueError(TrilogError):
+    """The value has its declared type, but its receiver would get another value."""
+
+
 @dataclasses.dataclass(frozen=True)
 class Values:
     """Writes the values of one queue. `kind` is the declared type of a value, or None."""
 
     queue: str
-    #: Whether a value that would change is refused, instead of being sent with a warning.
-    is_strict: bool = False
+    #: With None, a value that would change is refused if it has a declared type, and with True also
+    #: if it has none.
+    strict_values: bool | None = None
 
     def input_text(self, value: object, kind: Any, action: str) -> str:
         """Returns the JSON of an input, which is checked in the form that a worker gets."""
-        text, is_strict = self._written(value, kind, action)
-        _report(self.queue, kind, _masked_secret(value, text), action, is_strict=True)
-        if kind is not None or is_strict:
+        text, strict_values = self._written(value, kind, action)
+        _refuse(_masked_secret(value, text), action)
+        if kind is not None or strict_values:
             received = convert(kind, json.loads(text), action)
-            _report(self.queue, kind, _change(value, received, is_strict), action, is_strict)
-            self._check_constraints(received, kind, action)
+            self._compare(value, received, kind, action, strict_values)
         return text
 
     def stored(
@@ -50,39 +54,34 @@ class Values:
     def stored_with_text(
         self, value: object, kind: Any, action: str, max_bytes: int
     ) -> tuple[Any, str]:
-        """Like `stored`, but also returns the JSON text.
-
-        A secret causes only a warning, because a refusal would make a job dead after its work.
-        """
-        text, is_strict = self._written(value, kind, action)
+        """Like `stored`, but also returns the JSON text."""
+        text, strict_values = self._written(value, kind, action)
         plain = parsed_value(text, action, max_bytes)
-        change = _masked_secret(value, text)
-        if change is None and (kind is not None or is_strict):
+        if strict_values is not False:
+            _refuse(_masked_secret(value, text), action)
+        if kind is not None or strict_values:
             try:
                 received = convert(kind, plain, action)
-                change = _change(value, received, is_strict)
-                self._check_constraints(received, kind, action)
             except TrilogError:
                 # The caller converts the value too, and decides what an invalid one means.
-                if is_strict:
+                if strict_values:
                     raise
-        _report(self.queue, kind, change, action, is_strict)
+            else:
+                self._compare(value, received, kind, action, strict_values)
         return plain, text
 
-    def _check_constraints(self, received: object, kind: Any, action: str) -> None:
-        """Even a strict queue only warns, because the value arrives as it was sent."""
+    def _compare(
+        self, value: object, received: object, kind: Any, action: str, strict_values: bool | None
+    ) -> None:
+        if strict_values is not False:
+            _refuse(_change(value, received, bool(strict_values)), action)
         if (path := next(violations(kind, received), None)) is not None:
-            reason = (
-                "does not meet its Annotated constraints, which workers do not check for this "
-                "kind of type"
-            )
-            advice = "Declare a Pydantic model to enforce them"
-            _warn_once(self.queue, kind, _Change(path, reason), action, advice)
+            _warn_about_constraints(self.queue, kind, path, action)
 
-    def _written(self, value: object, kind: Any, action: str) -> tuple[str, bool]:
+    def _written(self, value: object, kind: Any, action: str) -> tuple[str, bool | None]:
         """No released program can rely on a value that only Pydantic writes, so that is strict."""
         try:
-            return dumps(value, action), self.is_strict
+            return dumps(value, action), self.strict_values
         except TrilogError:
             if kind is None or (text := dumps_with_pydantic(value)) is None:
                 raise
@@ -94,26 +93,26 @@ class _Change:
     #: Indices and keys are in brackets.
     path: str
     reason: str
-    #: An equal value of another class is never refused, because released programs send such values.
-    is_equal: bool = False
 
 
-def _report(queue: str, kind: Any, change: _Change | None, action: str, is_strict: bool) -> None:
+def _refuse(change: _Change | None, action: str) -> None:
     """The message names the field but not its content, which may be confidential."""
-    if change is None:
-        return
-    if is_strict and not change.is_equal:
-        raise invalid(action, f"the value{change.path} {change.reason}")
-    advice = "Declare the queue with strict_values=True to refuse such values"
-    _warn_once(queue, kind, change, action, "It is sent anyway" if change.is_equal else advice)
+    if change is not None:
+        message = f"Cannot {action}: the value{change.path} {change.reason}"
+        raise ChangedValueError("invalid_argument", message)
 
 
-def _warn_once(queue: str, kind: Any, change: _Change, action: str, advice: str) -> None:
-    subject = (queue, repr(kind), re.sub(r"\[.*\]", "[]", change.path))
+def _warn_about_constraints(queue: str, kind: Any, path: str, action: str) -> None:
+    """It is only advice, because the value arrives as it was sent."""
+    subject = (queue, repr(kind), re.sub(r"\[.*\]", "[]", path))
     if subject not in _warned:
         _warned.add(subject)
-        reason = f"the value{change.path} {change.reason}"
-        log.warning("Queue %s was asked to %s, but %s. %s", queue, action, reason, advice)
+        text = (
+            "Queue %s was asked to %s, but the value%s does not meet its Annotated constraints, "
+            "which workers do not check for this kind of type. Declare a Pydantic model to "
+            "enforce them"
+        )
+        log.warning(text, queue, action, path)
 
 
 def _fields_of(value: Any) -> dict[str, Any] | None:
@@ -163,14 +162,12 @@ def _change(sent: Any, received: Any, is_strict: bool) -> _Change | None:
     for step, sent_part, received_part in parts or ():
         if (found := _change(sent_part, received_part, is_strict)) is not None:
             change = dataclasses.replace(found, path=step + found.path)
-            if not change.is_equal:
-                break
+            break
     if type(sent) is type(received) or not _is_other_class(sent, received):
         return change
     types = f"{type(received).__name__} instead of {type(sent).__name__}"
     advice = "Declare that class, and give each class of a union a distinct Literal field"
-    is_equal = _fields_of(sent) is None and (change is None or change.is_equal)
-    return _Change("", f"would arrive as {types}. {advice}", is_equal)
+    return _Change("", f"would arrive as {types}. {advice}")
 
 
 def _is_other_class(sent: Any, received: Any) -> bool:

@@ -43,7 +43,7 @@ class _BaseClient:
         output: Any,
         invalid_input_grace: Duration | None,
         partitions: int | None,
-        strict_values: bool,
+        strict_values: bool | None,
         settings: Settings,
     ) -> Definition:
         connection, fields = self._transport.connection, settings_fields(settings)
@@ -55,7 +55,7 @@ class _BaseClient:
         return definition
 
     def _declare_event(
-        self, name: str, input: Any, partitions: int | None, strict_values: bool
+        self, name: str, input: Any, partitions: int | None, strict_values: bool | None
     ) -> EventDefinition:
         definition = EventDefinition(self._transport.connection, name, input, None, partitions, {})
         self._declarations.add_event(definition)
@@ -89,7 +89,7 @@ class Client(_BaseClient):
         output: type[Output] | None = None,
         invalid_input_grace: Duration | None = None,
         partitions: int | None = None,
-        strict_values: bool = False,
+        strict_values: bool | None = None,
         **settings: Unpack[Settings],
     ) -> Queue[Input, Output]: ...
     # With `TypeForm[Input] | None`, mypy would not infer a union or a literal.
@@ -103,7 +103,7 @@ class Client(_BaseClient):
         output: TypeForm[Output] = ...,
         invalid_input_grace: Duration | None = None,
         partitions: int | None = None,
-        strict_values: bool = False,
+        strict_values: bool | None = None,
         **settings: Unpack[Settings],
     ) -> Queue[Input, Output]: ...
     def queue(
@@ -115,7 +115,7 @@ class Client(_BaseClient):
         output: Any = None,
         invalid_input_grace: Duration | None = None,
         partitions: int | None = None,
-        strict_values: bool = False,
+        strict_values: bool | None = None,
         **settings: Unpack[Settings],
     ) -> Queue[Any, Any]:
         """Declares a queue. `input` and `output` are the types to check and convert JSON to.
@@ -132,7 +132,8 @@ class Client(_BaseClient):
         steps or waits, and keep the old path for jobs with a lower `job.version`. A worker receives
         no job in which a higher version has done anything new.
 
-        A value that would arrive changed causes a warning, or is refused with `strict_values`.
+        A value with a declared type is refused if it would arrive changed. `strict_values=True`
+        also refuses others, such as a tuple that would become a list, and False sends all of them.
 
         For `invalid_input_grace` after a job was due, a worker releases it if its input does not
         fit, so that a worker of another release can run it. Afterwards the job becomes dead. The
@@ -152,7 +153,7 @@ class Client(_BaseClient):
         *,
         input: type[Input] | None = None,
         partitions: int | None = None,
-        strict_values: bool = False,
+        strict_values: bool | None = None,
     ) -> Event[Input]: ...
     @overload
     def event(
@@ -161,7 +162,7 @@ class Client(_BaseClient):
         *,
         input: TypeForm[Input] = ...,
         partitions: int | None = None,
-        strict_values: bool = False,
+        strict_values: bool | None = None,
     ) -> Event[Input]: ...
     def event(
         self,
@@ -169,7 +170,7 @@ class Client(_BaseClient):
         *,
         input: Any = None,
         partitions: int | None = None,
-        strict_values: bool = False,
+        strict_values: bool | None = None,
     ) -> Event[Any]:
         """Declares an event. Each of its subscriptions gets a job with data of type `input`."""
         definition = self._declare_event(name, input, partitions, strict_values)
@@ -265,7 +266,7 @@ class AsyncClient(_BaseClient):
         output: type[Output] | None = None,
         invalid_input_grace: Duration | None = None,
         partitions: int | None = None,
-        strict_values: bool = False,
+        strict_values: bool | None = None,
         **settings: Unpack[Settings],
     ) -> AsyncQueue[Input, Output]: ...
     @overload
@@ -278,7 +279,7 @@ class AsyncClient(_BaseClient):
         output: TypeForm[Output] = ...,
         invalid_input_grace: Duration | None = None,
         partitions: int | None = None,
-        strict_values: bool = False,
+        strict_values: bool | None = None,
         **settings: Unpack[Settings],
     ) -> AsyncQueue[Input, Output]: ...
     def queue(
@@ -290,7 +291,7 @@ class AsyncClient(_BaseClient):
         output: Any = None,
         invalid_input_grace: Duration | None = None,
         partitions: int | None = None,
-        strict_values: bool = False,
+        strict_values: bool | None = None,
         **settings: Unpack[Settings],
     ) -> AsyncQueue[Any, Any]:
         """See `Client.queue`."""
@@ -308,7 +309,7 @@ class AsyncClient(_BaseClient):
         *,
         input: type[Input] | None = None,
         partitions: int | None = None,
-        strict_values: bool = False,
+        strict_values: bool | None = None,
     ) -> AsyncEvent[Input]: ...
     @overload
     def event(
@@ -317,7 +318,7 @@ class AsyncClient(_BaseClient):
         *,
         input: TypeForm[Input] = ...,
         partitions: int | None = None,
-        strict_values: bool = False,
+        strict_values: bool | None = None,
     ) -> AsyncEvent[Input]: ...
     def event(
         self,
@@ -325,7 +326,7 @@ class AsyncClient(_BaseClient):
         *,
         input: Any = None,
         partitions: int | None = None,
-        strict_values: bool = False,
+        strict_values: bool | None = None,
     ) -> AsyncEvent[Any]:
         """See `Client.event`."""
         definition = self._declare_event(name, input, partitions, strict_values)

@@ -352,7 +352,7 @@ class Event(BaseEvent[Input]):
     def create(self) -> None:
         """Creates the topic and the subscriptions that this client has declared, if missing.
 
-        It raises `not_authorized` if the user lacks a permission for that, which `publish` ignores.
+        It raises `not_authorized` if the user lacks a permission for that.
         """
         self._transport.run(self._create())
 

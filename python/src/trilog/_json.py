@@ -116,10 +116,13 @@ def dumps(value: object, action: str) -> str:
             text = _ENCODER.encode(value)
         except TypeError:
             text = _ENCODER.encode(_with_plain_keys(value, _plain))
-        # This refuses an unpaired surrogate.
-        text.encode()
     except (TypeError, ValueError, RecursionError) as error:
         raise invalid(action, str(error)) from error
+    try:
+        text.encode()
+    except UnicodeEncodeError:
+        # UTF-8 lacks unpaired surrogates. Python's escapes for them are also those of JSON.
+        return text.encode(errors="backslashreplace").decode()
     return text
 
 

@@ -1,6 +1,8 @@
 """Sends one write of a run to the cluster, and applies the response to its attempt."""
 
+import contextlib
 import math
+from collections.abc import Iterator
 from typing import Any
 
 from .._attempt import Attempt
@@ -10,6 +12,7 @@ from .._errors import Suspended, TrilogError, awaiting_repair
 from .._json import MAX_LARGE_VALUE_BYTES, MAX_STEP_VALUE_BYTES
 from .._options import Fields
 from .._requests import Operation, Request, is_outage
+from .._returned import require_finished_work
 from .large_values import store_uploaded
 
 _KNOWS_LARGE_VALUES = {"trilog-knows-large-values": "true"}
@@ -23,29 +26,34 @@ def storable(attempt: Attempt, value: object, action: str) -> Fields:
     """Returns the fields for a cursor or the state of a restart."""
     if value is None:
         return {}
-    return {"value": _checked(attempt, value, action, None, MAX_STEP_VALUE_BYTES)[0]}
+    with _fatal_refusals(attempt):
+        return {"value": attempt.queue.values.stored(value, None, action, MAX_STEP_VALUE_BYTES)}
 
 
 def storable_step(attempt: Attempt, value: object, action: str, kind: Any) -> Fields:
     """Returns the fields for a step. They also have `value_json` if `value` cannot be sent."""
     if value is None:
         return {}
-    plain, text = _checked(attempt, value, action, kind, MAX_LARGE_VALUE_BYTES)
+    values = attempt.queue.values
+    with _fatal_refusals(attempt, ". The step's function has already run"):
+        require_finished_work(value, action)
+        plain, text = values.stored_with_text(value, kind, action, MAX_LARGE_VALUE_BYTES)
     needs_text = len(text) > _SHORT_CHARACTERS and (
         len(text.encode()) > MAX_STEP_VALUE_BYTES or sum(map(text.count, ",:[{")) > _MAX_ITEMS
     )
     return {"value": plain, "value_json": text} if needs_text else {"value": plain}
 
 
-def _checked(
-    attempt: Attempt, value: object, action: str, kind: Any, max_bytes: int
-) -> tuple[Any, str]:
+@contextlib.contextmanager
+def _fatal_refusals(attempt: Attempt, remark: str = "") -> Iterator[None]:
     """A retry would return the same value, so a bad one makes the job dead."""
     try:
-        return attempt.queue.values.stored_with_text(value, kind, action, max_bytes)
+        yield
     except TrilogError as error:
         advice = ". Store it elsewhere, and keep a reference to it"
-        fatal = awaiting_repair(f"{error}{advice if error.code == 'value_too_large' else ''}")
+        fatal = awaiting_repair(
+            f"{error}{advice if error.code == 'value_too_large' else ''}{remark}"
+        )
         attempt.end("reject", {"error": str(fatal)}, fatal)
         raise fatal from error
 

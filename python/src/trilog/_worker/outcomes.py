@@ -8,12 +8,14 @@ from types import TracebackType
 from typing import Any
 
 from .._attempt import Attempt
+from .._changes import ChangedValueError
 from .._clock import monotonic
 from .._errors import PermanentError, Release, Retry, StepError, TrilogError, awaiting_repair
 from .._job import BaseJob
 from .._json import UnresolvedTypeError, convert
 from .._logs import escaped, label_of, log_fields_of
 from .._options import Fields
+from .._returned import refused_result, require_finished_work
 from .._verdicts import verdict_of
 from .tracebacks import fitted
 
@@ -50,14 +52,12 @@ def complete(attempt: Attempt, job: BaseJob[Any], result: object) -> None:
     if attempt.end_reason is not None and not attempt.may_succeed_late:
         return
     fields: Fields = {"run_seconds": round(monotonic() - attempt.started_at, 3)}
-    if attempt.needs_result:
-        action = "store the result of the job"
-        try:
-            if result is not None:
-                fields["result"] = attempt.queue.values.stored(result, attempt.queue.output, action)
-            convert(attempt.queue.output, fields.get("result"), action)
-        except TrilogError as error:
-            raise awaiting_repair(str(error)) from None
+    try:
+        require_finished_work(result, "complete the job")
+        if attempt.needs_result:
+            fields.update(_result_fields(attempt, result))
+    except TrilogError as error:
+        raise awaiting_repair(str(error)) from None
     lazy = job._lazy_steps
     # Until now, middleware could still send messages.
     lazy.scopes.complete()
@@ -68,6 +68,20 @@ def complete(attempt: Attempt, job: BaseJob[Any], result: object) -> None:
     # The cluster ignores the report for a job with a record, but cannot know of unstored steps.
     if lazy.created is None or not lazy.created.names.called:
         attempt.reporter.report_late_success(attempt, fields)
+
+
+def _result_fields(attempt: Attempt, result: object) -> Fields:
+    """Often nobody reads a result, so only a parent's need justifies failing work that is done."""
+    action, kind = "store the result of the job", attempt.queue.output
+    try:
+        stored = None if result is None else attempt.queue.values.stored(result, kind, action)
+    except TrilogError as error:
+        is_untyped = kind is None and error.code == "invalid_argument"
+        if "parent" in attempt.job or not (is_untyped or isinstance(error, ChangedValueError)):
+            raise
+        return {"result": refused_result(error)}
+    convert(kind, stored, action)
+    return {} if result is None else {"result": stored}
 
 
 def fail(attempt: Attempt, error: BaseException) -> None:

@@ -46,9 +46,9 @@ class _Wrapper:
             else:
                 self._returns_awaitable = inspect.isawaitable(returned)
                 return await returned if self._returns_awaitable else returned
-        pending = self._handler(job)
+        returned = self._handler(job)
         self._returns_awaitable = True
-        return await pending
+        return await returned if inspect.isawaitable(returned) else returned
 
     async def _call_in_thread(self, job: object) -> Any:
         call = asyncio.wrap_future(

@@ -96,7 +96,8 @@ class TrilogBackend(BaseTaskBackend):
         # Arguments that no job can hold must fail now, while the transaction can be rolled back.
         text = queue._definition.encode(data, f"enqueue task {call.task}")
         check_size(queue._definition, text, f"enqueue task {call.task}")
-        key = key_of(task, call.args, call.kwargs)
+        key = key_of(task, call.args, call.kwargs, queue._definition)
+        queue._definition.require_effective(self._options_of(task, key))
 
         def announce() -> None:
             signals.task_enqueued.send(type(self), task_result=result)

@@ -70,6 +70,7 @@ def _message_of(queue: object, data: object, options: AddOptions) -> Fields:
         raise invalid(_ACTION, "pass a queue or an event of a client")
     text = queue._definition.encode(data, "add a job with this input")
     message = message_of(text, options, AddOptions)
+    queue._definition.require_effective(options)
     # After the commit, the relay could only mark the row.
     if message.get("priority", "normal") not in typing.get_args(Priority):
         raise invalid("use option priority", "it must be high, normal or low")

@@ -1,6 +1,7 @@
 """Turns the outbox table's rows for one queue into jobs, and deletes the rows."""
 
 import dataclasses
+import json
 import logging
 import math
 from collections.abc import Callable
@@ -10,6 +11,8 @@ from .._batches import MAX_BATCH, batches
 from .._definition import Definition
 from .._errors import TrilogError, invalid
 from .._event import EventDefinition
+from .._json import UnresolvedTypeError, convert
+from .._logs import escaped
 from .._options import Fields
 from .._requests import Request
 from .._transport import Transport
@@ -118,10 +121,26 @@ class Mover:
         jobs = []
         for row in rows:
             try:
-                jobs.append((row, message_of_row(row, self._unique_for_seconds)))
+                message = message_of_row(row, self._unique_for_seconds)
+                self._queue.require_effective(message)
+                self._validate(row)
             except TrilogError as error:
                 self._mark_invalid(row, error)
+            else:
+                jobs.append((row, message))
         return jobs
+
+    def _validate(self, row: Row) -> None:
+        """A validator that fails may depend on a service, which says nothing about the row."""
+        if self._queue.input is None:
+            return
+        try:
+            convert(self._queue.input, json.loads(row.data or "null"), "add the row")
+        except Exception as error:
+            if isinstance(error, TrilogError) and not isinstance(error, UnresolvedTypeError):
+                raise
+            text = "Cannot validate row %s for queue %s: %s. The worker validates its job again"
+            log.warning(text, row.id, self._queue.name, escaped(str(error)))
 
     def _send(self, jobs: list[_Job], age_of_read: _Stopwatch) -> None:
         # This is a separate call, so that invalid settings of the queue are not blamed on a row.
