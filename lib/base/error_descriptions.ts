@@ -286,6 +286,10 @@ export const ERROR_SECTIONS: readonly ErrorSection[] = [{
       "The job's work group keeps no results.",
       "Set the group's `keepResultsMs` above 0.",
     ],
+    no_such_step: [
+      "The job has stored no value for a step or a cursor with this name, or it is finished.",
+      "Check the name with `trilog job show`. The steps of a finished job are in its history.",
+    ],
     no_such_schedule: [
       "The topic has no schedule with this name.",
       "Check the name with `trilog schedule list`.",

@@ -130,6 +130,7 @@ export const errorCodes = {
   offset_out_of_range: { retryable: false, outcome: "certain" },
   no_such_group: { retryable: false, outcome: "certain" },
   no_such_schedule: { retryable: false, outcome: "certain" },
+  no_such_step: { retryable: false, outcome: "certain" },
   no_such_job: { retryable: false, outcome: "certain" },
   /** The job is dead, or was cancelled, has expired or was lost. */
   job_failed: { retryable: false, outcome: "certain" },

@@ -125,6 +125,7 @@
  * @module
  */
 
+export type { ChildCounts } from "../protocol/jobs/job_results.ts";
 export type { SettingOverride } from "../protocol/jobs/setting_override.ts";
 export type { Clock, Timer } from "../base/time/clock.ts";
 export {

@@ -34,6 +34,8 @@ import {
   TRANSACTIONS_LEVEL,
   WORKFLOWS_LEVEL,
 } from "../base/stored_levels.ts";
+import { SENT_IDS_LEVEL } from "../base/levels.ts";
+import { outboxIds } from "../protocol/jobs/job_steps.ts";
 import { pack, type Packable, unpack } from "../base/encoding/msgpack.ts";
 import { storedDate, storedLogTime } from "../base/time/time_kinds.ts";
 import { ageBounds } from "../base/time/message_ages.ts";
@@ -258,7 +260,15 @@ const definitions = {
   /** Appends a batch from a coordinator's outbox, unless `outbox_marks.ts` shows a repetition. */
   append_outbox: defineCommand(
     160,
-    { batch: t.binary, coordinator: t.whole, coordinatorEpoch: t.whole, number: t.whole },
+    {
+      batch: t.binary,
+      coordinator: t.whole,
+      coordinatorEpoch: t.whole,
+      number: t.whole,
+      /** The batch is refused if one of them is in use. They are remembered as far as they fit. */
+      ids: t.since(SENT_IDS_LEVEL, t.nullable(outboxIds), null),
+      isHeld: t.since(SENT_IDS_LEVEL, t.flag, false),
+    },
     JOB_STEPS_LEVEL,
   ),
   /**

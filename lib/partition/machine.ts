@@ -54,6 +54,7 @@ import {
   MAX_ID_EXPIRY_MS,
 } from "./id_table.ts";
 import { type EntryRange, type Location, OffsetIndex } from "./offset_index.ts";
+import { duplicatesAmong, sentIdsOf } from "./outbox_ids.ts";
 import { OutboxMarks } from "./outbox_marks.ts";
 import {
   type CompactedBatch,
@@ -704,7 +705,16 @@ export class PartitionMachine implements StateMachine {
     if (mark !== null) {
       return { baseOffset: mark.baseOffset, timeMs: context.timeMs, duplicate: true };
     }
+    const { timeMs } = context;
+    const ids = sentIdsOf(command.ids);
+    if (duplicatesAmong(ids, this.ids, timeMs).length > 0) throw refusal("ids_conflict");
     const result = this.append(batch, context);
+    // A refusal would stop the outbox, and with it the jobs whose endings would free the table.
+    for (const { key, at, delayMs } of ids) {
+      if (this.ids.room <= 0 && !this.ids.hasExpired(timeMs)) break;
+      const expiry = idExpiryOf(timeMs, timeMs + delayMs, command.ids!.uniqueForMs, command.isHeld);
+      this.ids.rememberKey(key, result.baseOffset + at, expiry, timeMs);
+    }
     this.outboxMarks.set({ coordinator, coordinatorEpoch, number, baseOffset: result.baseOffset });
     return result;
   }

@@ -296,18 +296,24 @@ def test_a_wait_refuses_late_signals_and_the_history_names_the_dropped_ones(rele
 def test_a_late_signal_reaches_the_next_wait_or_fails_without_an_effect(server, client, name, work):
     queue, is_reminding, may_go_on = client.queue(name), threading.Event(), threading.Event()
 
+    def remind(_):
+        is_reminding.set()
+        may_go_on.wait(PATIENCE)
+
     @queue.handler
     def approve(job):
         job.wait_for("approved", timeout=0.05)
-        job.step("remind", lambda _: (is_reminding.set(), may_go_on.wait(PATIENCE)) and None)
+        job.step("remind", remind)
         return job.wait_for("again", signals=["approved"]).value
 
     work(queue)
     address = queue.add(None).address
     assert is_reminding.wait(PATIENCE)
-    with trilog.Client(server.address, timeout=8) as sender:
-        with fails_with("unavailable", "Nothing was stored"):
-            sender.queue(name).job(address).signal("approved", 1)
+    with (
+        trilog.Client(server.address, timeout=8) as sender,
+        fails_with("unavailable", "Nothing was stored"),
+    ):
+        sender.queue(name).job(address).signal("approved", 1)
     threading.Timer(0.2, may_go_on.set).start()
     assert queue.job(address).signal("approved", 2)
     assert queue.job(address).result(PATIENCE) == 2

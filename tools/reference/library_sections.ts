@@ -23,7 +23,8 @@ export const LIBRARIES: readonly Library[] = [
         "Destination Stored JsonValue WaitForOptions ReceivedSignal SendOptions ChildJob " +
         "ChildrenOptions ChildOutcome ChildOutcomes ParentJob JobTimeline TimelineStep " +
         "TimelineChild PendingSignal",
-      "Results and progress": "JobHandle AddedJob JobWaitOptions JobStatus JobStatusState " +
+      "Results and progress":
+        "JobHandle AddedJob JobWaitOptions JobStatus JobStatusState ChildCounts " +
         "JobOutcome JobFailedError JobResult JobResultListOptions JobResultPage JobStatistics " +
         "JobPercentiles",
       "Searching for jobs":

@@ -75,8 +75,11 @@ async function followJob(
 ): Promise<StatusResponse> {
   const endMs = clock.monotonicMs() + timeoutMs;
   let { job, keepsResults } = await reader.awaitStatus({ timeoutMs });
-  const report = ({ state, progress }: WireJobStatus) =>
-    printError(terminal, progress === null ? state : `${state}: ${progress}`);
+  const report = ({ state, progress, children }: WireJobStatus) => {
+    const counts = children &&
+      `${children.done} of ${children.total} children done, ${children.dead} dead`;
+    printError(terminal, [state, progress, counts].filter((part) => part !== null).join(": "));
+  };
   report(job);
   if (!keepsResults || hasEnded(job.state)) return { job, keepsResults };
   for await (job of reader.changesAfter(job, { timeoutMs }, endMs)) report(job);

@@ -130,6 +130,7 @@ export function statusObject(job: WireJobStatus): object {
     state,
     attempts,
     progress,
+    ...job.children && { children: job.children },
     result,
     error,
     enqueuedAtMs,

@@ -12,7 +12,7 @@ import type { JobAction, JobChangeResult } from "../../client/jobs/job_changes.t
 import { targetOf } from "../../client/jobs/job_status_reader.ts";
 import { warningsInQueueTerms } from "../../client/queues/queue_lookup.ts";
 import { readJobHistory } from "../../client/search/job_history.ts";
-import { readTimeline } from "../../client/workflows/job_signals.ts";
+import { readStepValue, readTimeline } from "../../client/workflows/job_signals.ts";
 import type {
   JobCancelOptions,
   JobDetails,
@@ -62,7 +62,15 @@ export const listFlags = {
   ...queueFlags,
 } as const;
 
-export const showFlags = { ...idFlag, ...queueFlags } as const;
+export const showFlags = {
+  ...idFlag,
+  step: {
+    type: "string",
+    placeholder: "NAME",
+    help: "print only the whole value of this step, as JSON",
+  },
+  ...queueFlags,
+} as const;
 const changeFlags = {
   ...idFlag,
   ...filterFlags,
@@ -159,6 +167,12 @@ export function showJob(
 ): Promise<number> {
   const reference = referenceOf("show", { group, address }, flags.id);
   return withGroupClient(flags, group, async (client) => {
+    if (flags.step !== undefined) {
+      const { job } = await client.jobs(group).statusReader(reference).read();
+      const value = optionalJsonText(await readStepValue(client, group, job, flags.step));
+      await printLines(output.terminal, [serializeJson(value)]);
+      return 0;
+    }
     const job = await client.jobs(group).reading(optionalJsonText).get(reference);
     if (job !== null) await printJob(client, group, job, output);
     else await printFinishedJob(client, group, reference, output);

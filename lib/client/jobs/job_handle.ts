@@ -15,7 +15,12 @@ import { eventOfGroup } from "../../protocol/groups/subscriptions.ts";
 import { ClusterRestoredError, pinnedOf } from "../connection/succession.ts";
 import { formatJobAddress } from "../../protocol/jobs/job_address.ts";
 import { jsonOf, parsedJson } from "./job_json.ts";
-import { publicTimelineOf, readTimeline, sendSignal } from "../workflows/job_signals.ts";
+import {
+  publicTimelineOf,
+  readStepValue,
+  readTimeline,
+  sendSignal,
+} from "../workflows/job_signals.ts";
 import {
   JobStatusReader,
   type JobTarget,
@@ -151,7 +156,7 @@ export class JobHandle<Result = unknown> {
   }
 
   /**
-   * Yields the status at once and after each change of its state or progress. The last status is
+   * Yields the status at once and after each change of its state, progress or children. The last status is
    * that of a finished or dead job. States that pass quickly may be skipped.
    */
   async *watch(options: JobWaitOptions = {}): AsyncIterableIterator<JobStatus<Result>> {
@@ -184,6 +189,17 @@ export class JobHandle<Result = unknown> {
       await readTimeline(client, group, (await reader.read()).job)
     );
     return publicTimelineOf(timeline, (text) => parsedJson(text, this.source.values));
+  }
+
+  /**
+   * Returns the value of one step or cursor of an unfinished job in full, which a timeline may omit.
+   * It rejects with `no_such_step` if the job has not stored that value, or is finished.
+   */
+  async stepValue<Value = unknown>(name: string): Promise<Value> {
+    const text = await this.call(async ({ client, group, reader }) =>
+      await readStepValue(client, group, (await reader.read()).job, name)
+    );
+    return parsedJson(text, this.source.values) as Value;
   }
 
   /**
@@ -245,6 +261,7 @@ export class JobHandle<Result = unknown> {
       attempts,
       progress: parsedJson(job.progress, this.source.values) ?? null,
       result: hasResult ? await this.decode(job.value) : undefined,
+      ...job.children && { children: job.children },
       error,
       enqueuedAtMs,
       readyAtMs,

@@ -384,6 +384,7 @@ function unscannedStatus(address: PinnedAddress, id: string | null): WireJobStat
     enqueuedAtMs: null,
     readyAtMs: null,
     endedAtMs: null,
+    children: null,
   };
 }
 

@@ -1,5 +1,6 @@
 /** This module declares the types with which applications follow a job and read results. */
 
+import type { ChildCounts } from "../../protocol/jobs/job_results.ts";
 import type { JobAttempt, JobState } from "./job_types.ts";
 
 /**
@@ -25,8 +26,10 @@ export interface JobStatus<Result = unknown> {
   readonly state: JobStatusState;
   /** The number of attempts so far, including a running one. */
   readonly attempts: number;
-  /** What the running attempt has last passed to `job.progress`, or null. */
+  /** What an unfinished job has last passed to `job.progress`, in this attempt or before a wait. */
   readonly progress: unknown;
+  /** For an unfinished parent, how many children of its latest call are done and dead. */
+  readonly children?: ChildCounts;
   /** The value of a job that is done. */
   readonly result: Result | undefined;
   /** The last failed attempt of a job that is not done, or null. */

@@ -19,6 +19,8 @@ import {
   type StartedSpan,
 } from "./spans.ts";
 
+const UNBOUNDED_HEADERS = ["baggage", "tracestate"];
+
 const OUTCOMES: Readonly<Record<string, string>> = {
   done: "done",
   retry: "failed",
@@ -57,13 +59,18 @@ export class AttemptTrace {
     return this.spans.around(this.spans.start(`step ${name}`, options, this.parent), run);
   }
 
-  /** Gives a child or a message its creation context, unless its headers have one. */
-  create(message: SentMessage): void {
+  /**
+   * Gives a child or a message its creation context, unless its headers have one. The messages at
+   * the end of a job share one limit over all its steps, so they never get baggage.
+   */
+  create(message: SentMessage, { isAtEnd = false } = {}): void {
     const { spans } = this;
     if (spans.linksTo(spans.extract(message.headers)).length > 0) return;
     const options = { kind: SPAN_KINDS.producer, attributes: {} };
     const { span, context } = spans.startOperation("create", message.topic, options, this.parent);
-    this.carriers.set(message, spans.inject(context));
+    const carrier = spans.inject(context);
+    if (isAtEnd) { for (const key of UNBOUNDED_HEADERS) delete carrier[key]; }
+    this.carriers.set(message, carrier);
     span.end();
   }
 
@@ -72,7 +79,7 @@ export class AttemptTrace {
    * any caller of the application, and must not make a job fail.
    */
   withContexts(messages: readonly SentMessage[]): readonly SentMessage[] {
-    for (const omitted of [[], ["baggage", "tracestate"]]) {
+    for (const omitted of [[], UNBOUNDED_HEADERS]) {
       const traced = messages.map((message) => {
         const added = headersToAdd(message.headers, this.carriers.get(message) ?? {})
           .filter(({ key }) => !omitted.includes(key))

@@ -159,6 +159,12 @@ export class Job {
    */
   onSuspended: (() => void) | null = null;
   /**
+   * The JSON text of the last progress, which a wait stores.
+   *
+   * @internal
+   */
+  declare lastProgress?: string;
+  /**
    * Called when the attempt gets its outcome, with the value that describes a failure.
    *
    * @internal
@@ -371,7 +377,7 @@ export class Job {
   progress(value: unknown): void {
     const text = jsonOf(value, "the job's progress", MAX_PROGRESS_BYTES, this.context.values) ??
       "null";
-    if (this.reported === null) this.reportProgress(text);
+    if (this.reported === null) this.reportProgress(this.lastProgress = text);
   }
 
   /**

@@ -6,6 +6,7 @@ import { sentence } from "../../base/text/sentence.ts";
 import { groupNoun } from "../../protocol/nouns.ts";
 import {
   COORDINATOR_TOPIC,
+  isWaitKind,
   jobTimelineMethod,
   largeValuesIn,
   noSuchWorkGroup,
@@ -136,6 +137,33 @@ export async function readTimeline(
     return value === null ? step : { ...step, value, largeValue: null };
   });
   return { ...timeline, steps };
+}
+
+/** Returns the JSON text of the value of one step or cursor, or null if the step returned nothing. */
+export async function readStepValue(
+  access: Access & Pick<PartitionRequests, "clock">,
+  group: string,
+  address: PinnedAddress,
+  name: string,
+): Promise<string | null> {
+  const step = (await readTimelinePages(access, group, address)).steps.find((one) =>
+    one.name === name && !isWaitKind(one.kind) && !one.error
+  );
+  if (step === undefined) {
+    const action = `Cannot read step ${visible(name)} of job ${formatJobAddress(address)}`;
+    const reason = "the job has stored no value under that name. The steps of a finished job are " +
+      "only in its history";
+    throw new TrilogError("no_such_step", `${action}: ${reason}`);
+  }
+  const references = largeValuesIn([step]);
+  if (references === null) return step.value;
+  const { texts, stop } = await new ValueTransfers(access, group).read(
+    { job: address },
+    references,
+  );
+  if (stop?.status === "lost") throw lostValueError(name);
+  // The job has ended or restarted during the read.
+  return stop === null ? texts.get(name)! : await readStepValue(access, group, address, name);
 }
 
 /** Returns a job's timeline without its large values. */

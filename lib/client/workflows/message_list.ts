@@ -9,6 +9,7 @@ import {
   type SentMessage,
   STABLE_KEY_REQUEST,
 } from "../../protocol/jobs/job_messages.ts";
+import { withIdMark } from "../../protocol/jobs/sent_ids.ts";
 import { encodeJob } from "../jobs/enqueue.ts";
 import { jsonOf, parsedJson, validated } from "../jobs/job_json.ts";
 import { jobValue } from "../jobs/job_message.ts";
@@ -33,14 +34,20 @@ export function outgoingOf(
   value: unknown,
   options: SendOptions,
 ): Outgoing {
-  if (typeof to === "string") return { message: messageOf(host, to, value, options) };
+  const encode = (topic: string, value: unknown) => {
+    const message = messageOf(host, topic, value, options);
+    return options.id === undefined
+      ? message
+      : { ...message, headers: withIdMark(message.headers) };
+  };
+  if (typeof to === "string") return { message: encode(to, value) };
   if (!isRecipient(to)) {
     const reason = "its destination must be a queue, an event or the name of a topic. Pass the " +
       "result of client.queue or client.event as the first argument";
     throw new TrilogError("invalid_argument", `Cannot send a message: ${reason}`);
   }
   const text = jsonOf(value, "the job", undefined, to.declared);
-  const message = messageOf(host, to.name, text ?? "", options);
+  const message = encode(to.name, text ?? "");
   const headers = [...message.headers, KEY_REQUEST];
   return { message: { ...message, headers }, input: { recipient: to, text } };
 }

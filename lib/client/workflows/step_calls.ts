@@ -90,7 +90,7 @@ export class StepCalls {
       const problem = problemOfEndMessage(outgoing.message);
       if (problem !== null) throw invalidCall("send a message in step", scope.stepName!, problem);
       state.scopes.add(scope, outgoing, { ifDead: flagOption("ifDead", ifDead) });
-      state.trace?.create(outgoing.message);
+      state.trace?.create(outgoing.message, { isAtEnd: true });
     });
   }
 

@@ -154,8 +154,8 @@ export interface ReceivedSignal<Value = unknown> {
 }
 
 /**
- * The options of a message that a job sends, and of a child. An `id` only labels the message, because
- * the job itself ensures that it is sent once.
+ * The options of a message that a job sends, and of a child. A message is dropped if its `id` is in
+ * use, as in `add`, unless that is the sender's own id. The `id` of a child only labels it.
  */
 export type SendOptions = Omit<EnqueueOptions, "uniqueForMs">;
 

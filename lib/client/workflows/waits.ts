@@ -1,6 +1,5 @@
 /** This module turns the arguments of waits into requests, and their answers into results. */
 
-import { TrilogError } from "../../base/errors.ts";
 import { visible } from "../../base/text/visible.ts";
 import { validDelayMs } from "../../protocol/jobs/delays.ts";
 import {
@@ -10,6 +9,7 @@ import {
 } from "../../protocol/jobs/job_messages.ts";
 import { problemOfStepName } from "../../protocol/jobs/job_steps.ts";
 import { flagOption, requireKnownOptions } from "../options.ts";
+import { PermanentError } from "../workers/job_errors.ts";
 import type { ChildJob, ChildSource } from "./child_job.ts";
 import type { StepCall } from "./step_host.ts";
 import { invalidCall } from "./step_names.ts";
@@ -95,7 +95,7 @@ export function requireRoomForChildren(name: string, messages: readonly SentMess
   const action = `Cannot create the children of ${visible(name)}`;
   const reason = `${exceeded}. Create fewer children, and let each of them create a part of the ` +
     "rest";
-  throw new TrilogError("message_too_large", `${action}: ${reason}`);
+  throw new PermanentError(`${action}: ${reason}`);
 }
 
 export function childOutcomesOf(

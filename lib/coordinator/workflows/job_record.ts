@@ -81,6 +81,7 @@ const NEW_LIFETIME: Lifetime = {
   endMessages: [],
   signalIds: [],
   restartedDelivery: 0,
+  progress: null,
 };
 
 export function emptyRecord(sharePartition: number, offset: number): JobRecord {
@@ -147,8 +148,9 @@ export function bytesOfEndMessages(messages: readonly EndMessage[] | null): numb
 
 function bytesOfLifetime(lifetime: Lifetime | null): number {
   if (!lifetime) return 0;
-  const { state, mismatch, endMessages, signalIds } = lifetime;
-  return LIFETIME_BYTES + textBytes(state) + textBytes(mismatch?.reason ?? null) +
+  const { state, mismatch, endMessages, signalIds, progress } = lifetime;
+  return LIFETIME_BYTES + textBytes(state) + textBytes(progress) +
+    textBytes(mismatch?.reason ?? null) +
     bytesOfEndMessages(endMessages) + signalIds.length * SIGNAL_ID_BYTES;
 }
 

@@ -28,14 +28,15 @@ import {
   MAX_LARGE_VALUE_BYTES,
   MAX_VALUE_ID_LENGTH,
 } from "../../protocol/jobs/large_values.ts";
+import { MAX_PROGRESS_BYTES } from "../../protocol/jobs/job_results.ts";
 import { sentence, type Text } from "../../base/text/sentence.ts";
 import { topicNoun } from "../../protocol/nouns.ts";
 
 /** A page of this size fits into a frame and into a log entry, and so does one larger item. */
 const PAGE_BYTES = 256 * 1024;
-/** Signals can arrive, and can become the values of waits, after a record has reached its limit. */
+/** Signals and progress can arrive, and signals can become the values of waits, after a record has reached its limit. */
 const MAX_SAVED_RECORD_BYTES = MAX_RECORD_BYTES + 2 * MAX_SIGNALS_BYTES +
-  MAX_SIGNAL_IDS * SIGNAL_ID_BYTES;
+  MAX_SIGNAL_IDS * SIGNAL_ID_BYTES + MAX_PROGRESS_BYTES;
 /** A signal that ends a wait is accepted beyond the limit. */
 const MAX_SAVED_SIGNALS = 2 * MAX_SIGNALS + 1;
 

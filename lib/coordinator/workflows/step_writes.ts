@@ -3,6 +3,7 @@
  * its record.
  */
 
+import { CHILD_PROGRESS_LEVEL } from "../../base/levels.ts";
 import { STABLE_SENT_KEYS_LEVEL } from "../../base/stored_levels.ts";
 import { MAX_JOB_TIME_MS } from "../../protocol/jobs/delays.ts";
 import type { SentMessage } from "../../protocol/jobs/job_messages.ts";
@@ -242,6 +243,9 @@ function applyWait(
   let record = before.steps
     .filter((other) => isOpen(other) && other.children === null && other.name !== step.name)
     .reduce((record, other) => withoutOpenWait(record, other, timeMs), before);
+  if (write.value !== null && context.level >= CHILD_PROGRESS_LEVEL) {
+    record = withLifetime(record, { progress: write.value });
+  }
   const signal = record.signals.find(({ name }) => step.signals?.includes(name));
   if (signal !== undefined) {
     record = withFields(record, { signals: record.signals.filter((other) => other !== signal) });

@@ -130,6 +130,7 @@ const STATUSES: { readonly [Code in ErrorCode]?: number } = {
   no_such_group: 404,
   no_such_job: 404,
   no_such_schedule: 404,
+  no_such_step: 404,
   no_such_key: 404,
   no_such_route: 404,
   topic_exists: 409,

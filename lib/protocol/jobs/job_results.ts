@@ -3,6 +3,7 @@
  * group. A result is the stored outcome of a finished job.
  */
 
+import { CHILD_PROGRESS_LEVEL } from "../../base/levels.ts";
 import { utf8, utf8Length } from "../../base/encoding/bytes.ts";
 import * as t from "../../base/encoding/codec.ts";
 import { exceedsJsonLimits } from "../../base/encoding/json.ts";
@@ -99,6 +100,17 @@ export interface WireJobStatus extends PinnedAddress, ResultDetails {
   readonly readyAtMs: number | null;
   readonly endedAtMs: number | null;
   readonly version: number;
+  readonly children: ChildCounts | null;
+}
+
+/** How far the children of a job's latest call of `children` have come. */
+export interface ChildCounts {
+  /** The number of children in the call. */
+  readonly total: number;
+  /** The number of those that are done. */
+  readonly done: number;
+  /** The number of those that are dead, cancelled, expired or lost. A retry can lower it. */
+  readonly dead: number;
 }
 
 export interface ListedResult extends Omit<PinnedAddress, "raftGroupId">, ResultDetails {
@@ -146,9 +158,14 @@ const jobStatus: t.Codec<WireJobStatus> = t.record({
   readyAtMs: t.nullable(t.whole),
   /** The time at which the job finished or died. */
   endedAtMs: t.nullable(t.whole),
-  /** A number that changes with the state, the attempts and the progress. */
+  /** A number that changes with the state, the attempts, the progress and the counts of children. */
   version: t.whole,
   successor: successorField,
+  children: t.since(
+    CHILD_PROGRESS_LEVEL,
+    t.nullable(t.record({ total: t.whole, done: t.whole, dead: t.whole })),
+    null,
+  ),
 });
 
 /** Returns the status of one job, which is named by its address or else by its id. */

@@ -3,7 +3,7 @@
  * `../../coordinator/workflows/DESIGN.md` defines the terms.
  */
 
-import { QUEUED_SIGNALS_LEVEL } from "../../base/levels.ts";
+import { QUEUED_SIGNALS_LEVEL, SENT_IDS_LEVEL } from "../../base/levels.ts";
 import { utf8Length } from "../../base/encoding/bytes.ts";
 import * as t from "../../base/encoding/codec.ts";
 import {
@@ -409,6 +409,15 @@ export const childStatesMethod = readMethod(
   { states: t.list(childState) },
 );
 
+/** The job ids of an outbox's batch. The lists are binary, because a command has room for few values. */
+export const outboxIds = t.record({
+  hashes: t.binary,
+  positions: t.binary,
+  delaysMs: t.binary,
+  uniqueForMs: t.whole,
+});
+export type OutboxIds = t.Decoded<typeof outboxIds>;
+
 /**
  * Appends a batch from the outbox of a coordinator partition, unless the partition has that batch or
  * a later one. Only servers may call this method.
@@ -423,6 +432,11 @@ export const appendOutboxMethod = method(
     /** The epoch of the coordinator partition. An unclean recovery may have reset its numbers. */
     coordinatorEpoch: t.whole,
     number: t.whole,
+    ids: t.since(SENT_IDS_LEVEL, t.nullable(outboxIds), null),
   },
-  { baseOffset: t.whole },
+  {
+    baseOffset: t.whole,
+    /** The positions of the messages whose ids are in use. If there are any, nothing was appended. */
+    duplicates: t.since(SENT_IDS_LEVEL, t.nullable(t.list(t.whole)), null),
+  },
 );

@@ -1,6 +1,7 @@
 /** PURE. This module declares what lets the job of a workflow outlive the releases of its code. */
 
 import * as t from "../../base/encoding/codec.ts";
+import { CHILD_PROGRESS_LEVEL } from "../../base/levels.ts";
 import { AWAITED_JOBS_LEVEL, WORKFLOW_VERSIONS_LEVEL } from "../../base/stored_levels.ts";
 import { partitionFields, readMethod, type ResponseOf } from "../method.ts";
 import { sentMessage } from "./job_messages.ts";
@@ -98,6 +99,8 @@ export const lifetime = t.record({
   signalIds: t.list(t.token),
   /** The delivery that the last restart has ended, or 0. */
   restartedDelivery: t.whole,
+  /** The JSON text of the progress that the job had reported when it last began a wait. */
+  progress: t.since(CHILD_PROGRESS_LEVEL, t.nullable(t.text), null),
 });
 export type Lifetime = t.Decoded<typeof lifetime>;
 export const lifetimeField = t.since(WORKFLOW_VERSIONS_LEVEL, t.nullable(lifetime), null);

@@ -19,6 +19,7 @@ import {
   type GroupJob,
   isKeyOnlyHeader,
 } from "../../protocol/jobs/parent_link.ts";
+import { withoutIdMark } from "./sent_ids.ts";
 
 type Content = Omit<SentMessage, "childGroup">;
 
@@ -98,8 +99,12 @@ export function sentOriginOf({ topic, key, value, headers }: Content): string | 
   return text === origin + checksum ? origin : null;
 }
 
+/** The outbox removes the mark of an id before it appends the message. */
 function checksumOf(origin: string, content: Content): string {
-  return hashOf(origin, content).slice(0, CHECKSUM_DIGITS);
+  return hashOf(origin, { ...content, headers: withoutIdMark(content.headers) }).slice(
+    0,
+    CHECKSUM_DIGITS,
+  );
 }
 
 function hashOf(prefix: string, { topic, key, value, headers }: Content): string {

@@ -13,6 +13,7 @@ from ._options import Fields
 
 _tracer = trace.get_tracer("trilog")
 
+_UNBOUNDED_HEADERS = ("baggage", "tracestate")
 _OUTCOMES = {"done": "done", "retry": "failed", "reject": "dead", "release": "released"}
 _MAX_SENT_BYTES = 256 * 1024
 #: A server counts this much for each message and for each header, besides their contents.
@@ -65,8 +66,11 @@ class AttemptTrace:
         parent, attributes = self._parent(), {"messaging.trilog.step.name": name}
         return _active(_tracer.start_span(f"step {name}", parent, attributes=attributes), parent)
 
-    def create(self, message: Fields) -> Fields:
-        """Gives a child or a message its creation context, unless its headers have one."""
+    def create(self, message: Fields, *, is_at_end: bool) -> Fields:
+        """Gives a child or a message its creation context, unless its headers have one.
+
+        The messages at the end of a job share one limit over all its steps, so they get no baggage.
+        """
         if _links_to(_extract(message)):
             return message
         parent, created = self._parent(), _Created(message)
@@ -74,6 +78,8 @@ class AttemptTrace:
         created.carrier = {}
         propagate.inject(created.carrier, trace.set_span_in_context(span, parent))
         span.end()
+        for key in _UNBOUNDED_HEADERS if is_at_end else ():
+            created.carrier.pop(key, None)
         return created
 
     def with_contexts(self, messages: list[Fields]) -> list[Fields]:
@@ -82,7 +88,7 @@ class AttemptTrace:
         Baggage may come from any caller of the application, and must not make a job fail.
         """
         carriers = [one.carrier if isinstance(one, _Created) else {} for one in messages]
-        for omitted in ((), ("baggage", "tracestate")):
+        for omitted in ((), _UNBOUNDED_HEADERS):
             traced = [
                 _with_headers(message, {key: own[key] for key in own if key not in omitted})
                 for message, own in zip(messages, carriers, strict=True)

@@ -58,6 +58,23 @@ for (const [name, create] of Object.entries(CREATORS)) {
     }));
 }
 
+Deno.test("clean-up messages carry no baggage, which would fill the limit that they share", () =>
+  scenario(async ({ client, wait }) => {
+    client.tracing = new Tracing(API);
+    const [parents, targets] = ["p", "t"].map((name) => client.queue(name, { retries: 0 }));
+    const worker = parents.process(async (job) => {
+      for (let at = 0; at < 12; at += 1) {
+        await job.step(`s${at}`, (step) => step.sendAtEnd(targets, at));
+      }
+    });
+    await (await parents.add(1)).result();
+    while ((await targets.counts()).ready < 12) await wait(100);
+    const { jobs } = await targets.list({ limit: 1 });
+    const keys = jobs[0].headers.map(({ key }) => key).filter((key) => !key.startsWith("trilog-"));
+    assertEquals(keys, ["traceparent"]);
+    await worker.stop();
+  }));
+
 Deno.test("option openTelemetry refuses what is not the API", () => {
   for (const openTelemetry of [true, null, API.trace, { ...API, propagation: {} }]) {
     const create = () => Client.unconnected({ bootstrap: ["127.0.0.1:1"], openTelemetry });

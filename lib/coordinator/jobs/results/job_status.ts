@@ -33,7 +33,8 @@ const PAGE_BYTES = 512 * 1024;
 
 export function statusWith(address: Address, details: Details): WireJobStatus {
   const { topic, partition, offset, raftGroupId } = address;
-  const { state, attempts = 0, progress = null } = details;
+  const { state, attempts = 0, progress = null, children = null } = details;
+  const counts = children === null ? "" : ` ${children.total} ${children.done} ${children.dead}`;
   return {
     topic,
     partition,
@@ -49,8 +50,9 @@ export function statusWith(address: Address, details: Details): WireJobStatus {
     successor: null,
     readyAtMs: null,
     endedAtMs: null,
+    children,
     ...details,
-    version: crc32c(utf8(`${state} ${attempts} ${progress}`)),
+    version: crc32c(utf8(`${state} ${attempts} ${progress}${counts}`)),
   };
 }
 

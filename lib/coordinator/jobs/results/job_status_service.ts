@@ -21,6 +21,11 @@ import type { StoredResult } from "./group_results.ts";
 import { isExpired, type StatusContext, statusOf, statusWith } from "./job_status.ts";
 import type { JobState } from "../table/job_states.ts";
 import { rerunInPlaceOf } from "../reruns/rerun_lookup.ts";
+import {
+  CHILD_POLL_MS,
+  countChildren,
+  latestChildrenOf,
+} from "../../workflows/service/child_counts.ts";
 import { sentence } from "../../../base/text/sentence.ts";
 import { keepsValues } from "./result_lifetime.ts";
 import { groupNoun } from "../../../protocol/nouns.ts";
@@ -64,10 +69,18 @@ export async function awaitStatus(
     const context = current();
     const keepsResults = keepsValues(context.group.settings);
     const owner = address && context.group.sharePartitions.get(address.raftGroupId);
-    const job = address &&
+    let job = address &&
       (owner
         ? statusOf(context, owner, address.offset, result)
         : statusWith(address, { state: "unscanned" }));
+    // A caller that waits for the job's end does not look at its children.
+    const children = job && owner && request.until === "change"
+      ? latestChildrenOf(context.recordOf?.(owner.number, job.offset))
+      : undefined;
+    if (job && children) {
+      const parent = { ...job, group: context.group.name };
+      job = statusWith(job, { ...job, children: await countChildren(lookup, parent, children) });
+    }
     const remainingMs = deadlineMs - clock.monotonicMs();
     if (
       job === null || isAnswer(request, job, keepsResults) || remainingMs <= 0 || signal.aborted
@@ -75,7 +88,9 @@ export async function awaitStatus(
       return { job, keepsResults };
     }
     if (owner) {
-      const waitMs = Math.min(remainingMs, msUntilReady(context, owner.table.at(job.offset)));
+      const readyMs = msUntilReady(context, owner.table.at(job.offset));
+      // The job may also have changed while its children were counted.
+      const waitMs = Math.min(remainingMs, readyMs, children ? CHILD_POLL_MS : Infinity);
       // Every step changes the job, but a caller that waits for the job's end need not be woken for
       // that.
       const isPending = () => request.until !== "change" && isOpen(owner.table.at(job.offset));

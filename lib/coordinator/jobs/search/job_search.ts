@@ -12,6 +12,7 @@ import {
   type ListedJob,
   MAX_CHANGED_JOBS,
 } from "../../../protocol/jobs/jobs.ts";
+import type { JobRecord } from "../../workflows/job_record.ts";
 import type { KeyQuery } from "../../../protocol/jobs/jobs_by_key.ts";
 import { MAX_JOB_TIME_MS } from "../../../protocol/jobs/delays.ts";
 import type { SharePartition, WorkGroup } from "../table/work_group.ts";
@@ -28,6 +29,7 @@ export interface SearchContext {
   /** The current log time. */
   readonly nowMs: LogMs;
   readonly time: Dates;
+  readonly recordOf?: (sharePartition: number, offset: number) => JobRecord | undefined;
   readonly runOf?: (sharePartition: number, offset: number) => RunningJob | null;
   readonly obstacleOf?: (owner: SharePartition, offset: number) => ListedJob["obstacle"];
 }
@@ -164,7 +166,7 @@ export function selectionOf(found: Iterable<Match>, query: Pick<JobQuery, "state
 
 /** Returns one job, or null if it is finished or the table does not cover it. */
 export function describeJob(
-  { failures, nowMs, time, runOf, obstacleOf }: SearchContext,
+  { failures, nowMs, time, runOf, obstacleOf, recordOf }: SearchContext,
   sharePartition: SharePartition,
   offset: number,
 ): ListedJob | null {
@@ -191,7 +193,7 @@ export function describeJob(
     isDeadLettered: job.state === "copied",
     errors: failures.of(sharePartition, offset)
       .map((error) => ({ ...error, atMs: time.toDate(error.atMs, nowMs) })),
-    progress: run?.progress ?? null,
+    progress: run?.progress ?? recordOf?.(number, offset)?.lifetime?.progress ?? null,
     startedAtMs: run?.startedAtMs ?? null,
     obstacle: obstacleOf?.(sharePartition, offset) ?? null,
   };

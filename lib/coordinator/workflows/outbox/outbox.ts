@@ -18,6 +18,7 @@ import { type PartitionRef, partitionRef } from "../../../protocol/coordinators.
 import { bytesOfSent, contentFields } from "../../../protocol/jobs/job_messages.ts";
 import { type Notice, notice, receiverOf, senderOf } from "../../../protocol/jobs/job_steps.ts";
 import { childHeader } from "../../../protocol/jobs/parent_link.ts";
+import { uniqueIdOf } from "../../../protocol/jobs/sent_ids.ts";
 import { bytesOfEnding, bytesOfLink } from "../job_record.ts";
 import { detached, WithheldPages } from "./withheld_pages.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../../base/server_limits.ts";
@@ -124,7 +125,7 @@ export class CoordinatorOutbox {
 
   /**
    * Moves the unrouted messages of a topic to the queues of its partitions, and returns them with
-   * their partitions. Those without a key go to `keylessPartition`.
+   * their partitions. Those without a key or an id go to `keylessPartition`.
    */
   route(
     topic: string,
@@ -134,10 +135,10 @@ export class CoordinatorOutbox {
     const messages = this.unrouted.get(topic) ?? [];
     this.unrouted.delete(topic);
     const { length } = raftGroupIds;
-    const routed = messages.map((message): [OutboxMessage, number] => [
-      message,
-      message.key === null ? keylessPartition % length : partitionOfKey(message.key, length),
-    ]);
+    const routed = messages.map((message): [OutboxMessage, number] => {
+      const key = message.key ?? uniqueIdOf(message);
+      return [message, key === null ? keylessPartition % length : partitionOfKey(key, length)];
+    });
     for (const [message, partition] of routed) {
       const raftGroupId = raftGroupIds[partition];
       this.queues.getOrInsertComputed(raftGroupId, () => ({
@@ -272,7 +273,10 @@ export class CoordinatorOutbox {
 
   private formBatch(queue: TargetQueue): void {
     const [batch] = batched(queue.messages, bytesOfMessage, this.limits.outboxBatchBytes);
-    queue.batchLength = batch.length;
+    // A child's address is its position in the batch, which a dropped duplicate would shift.
+    const unique = batch.findIndex((message) => uniqueIdOf(message) !== null);
+    const child = unique < 0 ? -1 : batch.findIndex(({ child }, at) => child && at > unique);
+    queue.batchLength = child < 0 ? batch.length : child;
     queue.number = this.nextNumber++;
   }
 

@@ -18,11 +18,10 @@ export function outboxTransport(
     partitionIds: async (topic) =>
       (await client.topic(topic)).partitions.map(({ raftGroupId }) => raftGroupId),
     refresh: () => client.latestMetadata(),
-    async append({ topic, partition, raftGroupId }, batch, number) {
-      const request = { batch, coordinator, coordinatorEpoch, number };
+    append({ topic, partition, raftGroupId }, batch, number) {
+      const request = { ...batch, coordinator, coordinatorEpoch, number };
       const bounds = { deadlineMs: REQUEST_TIMEOUT_MS, pin: { raftGroupId } };
-      return (await client.partitionRequest(topic, partition, appendOutboxMethod, request, bounds))
-        .baseOffset;
+      return client.partitionRequest(topic, partition, appendOutboxMethod, request, bounds);
     },
     async deliver(group, notices) {
       await callCoordinatorOf(client, group, deliverNoticesMethod, { notices }, REQUEST_TIMEOUT_MS);

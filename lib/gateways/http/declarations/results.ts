@@ -47,6 +47,14 @@ export const jobStatus = record("JobStatus", {
   ),
   ended: required(flag, "Whether the job is finished or dead, so that a wait is over."),
   progress: progressField,
+  children: optional(
+    record("ChildCounts", {
+      total: required(whole, "The number of children in the call."),
+      done: required(whole, "The number of those that are done."),
+      dead: required(whole, "The number of those that are dead, cancelled, expired or lost."),
+    }),
+    "For an unfinished parent, how far the children of its latest call have come.",
+  ),
   ready_at: required(nullable(time), "The time at which the job becomes or became ready."),
 });
 

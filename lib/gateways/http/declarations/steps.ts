@@ -387,6 +387,14 @@ export const STEP_ROUTES = {
     does: "return the steps, waits and children of an unfinished job, and its parent",
     answers: timeline,
   },
+  "GET /groups/{group}/job/step": {
+    ...oneJob,
+    operation: "getStepValue",
+    effect: READ,
+    does: "return the whole value of one step or cursor of an unfinished job",
+    takes: { ...oneJob.takes, name: required(stepName, "The name of the step or the cursor.") },
+    answers: { value: required(anyJson, "The value, of up to 4 MiB.") },
+  },
   "POST /groups/{group}/job/download": {
     ...oneJob,
     operation: "downloadTimelineValuePiece",

@@ -1,5 +1,6 @@
 /** This module converts between the fields of HTTP requests and the steps and messages of jobs. */
 
+import { withIdMark } from "../../../protocol/jobs/sent_ids.ts";
 import { encodeJob } from "../../../client/jobs/enqueue.ts";
 import { formatJobAddress } from "../../../protocol/jobs/job_address.ts";
 import {
@@ -28,7 +29,11 @@ export function sentMessageOf(given: GivenMessage, nowMs: number, isChild = fals
     { id, key, headers, priority, delayMs, expiresInMs },
     nowMs,
   );
-  const content = { key: message.key, value: message.value, headers: message.headers };
+  const content = {
+    key: message.key,
+    value: message.value,
+    headers: id === undefined ? message.headers : withIdMark(message.headers),
+  };
   return { topic, ...content, childGroup: isChild ? group : null };
 }
 

@@ -2,7 +2,7 @@
 
 import { createHash } from "node:crypto";
 import { isErrorCode, TrilogError } from "../../../base/errors.ts";
-import { readTimeline, sendSignal } from "../../../client/workflows/job_signals.ts";
+import { readStepValue, readTimeline, sendSignal } from "../../../client/workflows/job_signals.ts";
 import { JobStatusReader } from "../../../client/jobs/job_status_reader.ts";
 import {
   bytesOfAllSent,
@@ -137,17 +137,31 @@ export function stepHandlers(client: ApiClient): StepHandlers {
       const signal = { name, value, requestId, signalId };
       return success({ stored: await sendSignal(asCaller, group, target, signal, SIGNAL_HOLD_MS) });
     },
-    async "GET /groups/{group}/job/timeline"(exchange, { group, address, id }) {
-      const asCaller = callerClient(client, exchange);
-      const { job } = await new JobStatusReader(
-        asCaller,
-        group,
-        pinnedTargetOf(exchange, address, id),
-      )
-        .read();
-      return success(timelineFields(await readTimeline(asCaller, group, job)));
+    async "GET /groups/{group}/job/timeline"(exchange, input) {
+      const { asCaller, job } = await findJob(client, exchange, input);
+      return success(timelineFields(await readTimeline(asCaller, input.group, job)));
+    },
+    async "GET /groups/{group}/job/step"(exchange, input) {
+      const { asCaller, job } = await findJob(client, exchange, input);
+      return success({
+        value: embedded(await readStepValue(asCaller, input.group, job, input.name)),
+      });
     },
   };
+}
+
+async function findJob(
+  client: ApiClient,
+  exchange: Exchange,
+  { group, address, id }: {
+    readonly group: string;
+    readonly address?: string;
+    readonly id?: string;
+  },
+) {
+  const asCaller = callerClient(client, exchange);
+  const reader = new JobStatusReader(asCaller, group, pinnedTargetOf(exchange, address, id));
+  return { asCaller, job: (await reader.read()).job };
 }
 
 function sentMessagesOf({ clock }: ApiClient, given: readonly GivenMessage[] = []) {

@@ -46,11 +46,13 @@ class Outgoing:
                     "job. Let the job that receives it sleep instead"
                 )
                 raise invalid(f"send a message in step {scope.step_name!r}", reason)
-        message, size = self.message(topic, value, cast(SendOptions, options))
+        message, size = self.message(topic, value, cast(SendOptions, options), is_at_end=True)
         with self._checked():
             self._scopes.add(scope, message, size, "at_end_or_death" if if_dead else "at_end")
 
-    def message(self, topic: object, value: object, options: SendOptions) -> tuple[Fields, int]:
+    def message(
+        self, topic: object, value: object, options: SendOptions, *, is_at_end: bool = False
+    ) -> tuple[Fields, int]:
         if recipient := recipient_of(topic):
             # An invalid input depends on data, so it is no mistake of usage.
             topic, value = (
@@ -62,7 +64,7 @@ class Outgoing:
             warn_unless_json(topic, value)
         with self._checked():
             message, size = encoded(topic, value, options, has_stable_key=recipient is not None)
-        return self.created(message), size
+        return self.created(message, is_at_end=is_at_end), size
 
     def prepare_completion(self) -> Operation[None]:
         """Creates the queues and events to which the completion of the job will send messages."""
@@ -77,6 +79,6 @@ class Outgoing:
         trace = self._attempt.trace
         return messages if trace is None else trace.with_contexts(messages)
 
-    def created(self, message: Fields) -> Fields:
+    def created(self, message: Fields, *, is_at_end: bool = False) -> Fields:
         trace = self._attempt.trace
-        return message if trace is None else trace.create(message)
+        return message if trace is None else trace.create(message, is_at_end=is_at_end)

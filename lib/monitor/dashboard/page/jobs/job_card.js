@@ -62,6 +62,7 @@ export function JobCard({ job, group, actions, showsState, isOpen, toggle }) {
       ${isOpen && mayRerun && effect("Run again")}
       ${timeline !== null &&
         html`<${DeadChildren} job=${job} timeline=${timeline} isListed=${!isOpen} actions=${actions} />`}
+      ${timeline !== null && html`<${ChildProgress} timeline=${timeline} address=${job.address} />`}
       ${progress !== null &&
         html`<${Progress} progress=${progress} address=${job.address} isOpen=${isOpen} />`}
       ${isOpen && hasSteps &&
@@ -110,6 +111,20 @@ export function Facts({ facts }) {
   return html`<span class="small soft facts">${
     facts.filter(Boolean).map((fact, at) => html`${at > 0 && " · "}${fact}`)
   }</span>`;
+}
+
+function ChildProgress({ timeline, address }) {
+  const { children = [] } = timeline.steps.findLast(({ kind }) => kind === "children") ?? {};
+  if (children.length === 0) return null;
+  const ended = children.filter(({ state }) => state !== null);
+  const { length: done } = ended.filter(({ state }) => state === "done");
+  const [total, dead] = [children.length, ended.length - done].map(formatInteger);
+  return html`
+    <div class="job-progress child-progress small">
+      <progress max=${children.length} value=${done} aria-label=${`Children of ${address}`}></progress>
+      <span>${`${formatInteger(done)} of ${total} children done, ${dead} dead`}</span>
+    </div>
+  `;
 }
 
 function Progress({ progress, address, isOpen }) {
