@@ -6,7 +6,7 @@ import type { Credential } from "../consensus/net/handshake/keys.ts";
 import type { Caller } from "../consensus/net/rpc_client.ts";
 import type { Sockets } from "../consensus/net/socket.ts";
 import type { OpenTelemetryApi } from "./tracing/open_telemetry.ts";
-import type { FieldNames } from "./warnings.ts";
+import type { FieldNames } from "./known_fields.ts";
 
 /** Options for connecting to a cluster. Without `bootstrap`, they come from the environment. */
 export interface ClientOptions {

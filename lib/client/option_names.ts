@@ -1,10 +1,10 @@
-/** This module lists the options of the calls that warn about an unknown one instead of refusing it. */
+/** These are the options of the calls to which trilog's own commands and servers pass further ones. */
 
 import type { ConsumerOptions } from "./consumer/consumer_options.ts";
 import type { ReaderOptions } from "./consumer/partition_reader.ts";
 import type { ProducerOptions } from "./producer/producer_options.ts";
 import type { TransactionOptions } from "./transactions/transactions.ts";
-import type { FieldNames } from "./warnings.ts";
+import type { FieldNames } from "./known_fields.ts";
 import type { WorkOptions } from "./workers/work_options.ts";
 
 export const PRODUCER_OPTIONS: FieldNames<ProducerOptions> = {

@@ -1,123 +1,208 @@
-/** These tests check what the library does with values that JSON changes, and with unknown options. */
+/** A value arrives unchanged or is refused, and so is an option that would have no effect. */
 
-import { assertEquals, assertMatch, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertRejects, assertThrows } from "@std/assert";
 import { Prng } from "../../lib/base/prng.ts";
 import { Client, StoreClient } from "../../lib/client/mod.ts";
 import { conditionsOf } from "../../lib/client/store/kv_values.ts";
 import { encodeJob } from "../../lib/client/jobs/enqueue.ts";
+import { encodeMessage } from "../../lib/client/producer/outgoing.ts";
 import { readJson, writeJson } from "../../lib/client/values/json_values.ts";
-import { forgetWarnings } from "../../lib/client/warnings.ts";
+import { requireFinishedWork } from "../../lib/client/values/unfinished_work.ts";
 import { Job } from "../../lib/client/workers/job.ts";
 import { runJob } from "../../lib/client/testing/mod.ts";
 import { comparable, generatedJson } from "../support/json_values.ts";
 
-const EXACT = { exactIntegers: true };
 const ID = 1234567890123456789n;
+/** It has no sockets, because every call here must end before a request. */
+const client = Client.unconnected({ bootstrap: ["127.0.0.1:1"], sockets: {} });
 
-async function warningsOf(run: (client: Client) => unknown): Promise<string[]> {
-  const [lines, original] = [[] as string[], console.error];
-  const client = Client.unconnected({ bootstrap: ["127.0.0.1:1"] });
-  forgetWarnings();
-  console.error = (line) => lines.push(line);
-  try {
-    await run(client);
-  } finally {
-    console.error = original;
-    client.close();
-  }
-  return lines;
-}
-
-Deno.test("a generated text is read and written exactly, or its rounding is reported", async () => {
+Deno.test("a generated text is read and written exactly", () => {
   const content = (text: string) => comparable(text, { keepsOrder: false, keepsFloats: false });
   for (let seed = 0; seed < 300; seed += 1) {
     const text = generatedJson(new Prng(seed));
-    assertEquals(content(writeJson(readJson(text, EXACT), "it", EXACT)), content(text), text);
-    const warnings = await warningsOf(() => [readJson(text), readJson(text)]);
-    const isSame =
-      Deno.inspect(content(JSON.stringify(JSON.parse(text))), { depth: 9, sorted: true }) ===
-        Deno.inspect(content(text), { depth: 9, sorted: true });
-    assertEquals(warnings.length, isSame ? 0 : 1, text);
+    assertEquals(content(writeJson(readJson(text), "it")), content(text), text);
   }
 });
 
-Deno.test("a large number stays a number, and causes no warning", async () => {
-  const numbers = [2 ** 60, 1e20, -1e300];
-  assertEquals(readJson(writeJson(numbers, "it", EXACT), EXACT), numbers);
-  assertEquals(await warningsOf(() => readJson(writeJson(numbers, "it"))), []);
-  assertThrows(() => writeJson(10n ** 400n, "it", EXACT), Error, "beyond 1.8e308");
-  assertThrows(() => writeJson(ID, "it"), Error, "exactIntegers");
+Deno.test("a large number stays a number, and a large bigint stays a bigint", () => {
+  // JavaScript prints the nearest number with the digits of the last id, which it does not equal.
+  const values = [2 ** 53, 2 ** 60, 1e20, -1e300, ID, 10n ** 18n, 1234567890123456800n];
+  for (const value of [values, ...values]) assertEquals(readJson(writeJson(value, "it")), value);
+  assertThrows(() => writeJson(10n ** 400n, "it"), Error, "beyond 1.8e308");
+  const rounding = { exactIntegers: false };
+  assertThrows(() => writeJson(ID, "it", rounding), Error, "exactIntegers");
+  assertEquals(readJson(`${ID}`, rounding), Number(ID));
 });
 
 Deno.test("a handler under test gets exact integers on every path", async () => {
-  const warnings = await warningsOf(async (client) => {
-    const queue = client.queue("ids", { steps: true, retries: 0, ...EXACT });
-    const { result, messages, progress } = await runJob(
-      queue,
-      async (job) => {
-        if (job.parent) return job.data;
-        const step = await job.step("step", () => job.data);
-        await job.step("save", () => job.save("cursor", job.data));
-        const { value } = await job.waitFor("go");
-        const [child] = await job.children("children", [queue.child(job.data)]);
-        job.progress(job.data);
-        job.send("sent", job.data);
-        return [step, await job.step("read", () => job.saved("cursor")), value, child.result];
-      },
-      ID,
-      { signals: [{ name: "go", value: ID }] },
-    );
-    assertEquals([...result, messages[0].value, ...progress], new Array(6).fill(ID));
-  });
-  assertEquals(warnings, []);
+  const queue = client.queue("ids", { retries: 0 });
+  const { result, messages, progress } = await runJob(
+    queue,
+    async (job) => {
+      if (job.parent) return job.data;
+      const step = await job.step("step", () => job.data);
+      await job.step("save", () => job.save("cursor", job.data));
+      const { value } = await job.waitFor("go");
+      const [child] = await job.children("children", [queue.child(job.data)]);
+      job.progress(job.data);
+      job.send("sent", job.data);
+      return [step, await job.step("read", () => job.saved("cursor")), value, child.result];
+    },
+    ID,
+    { signals: [{ name: "go", value: ID }] },
+  );
+  assertEquals([...result, messages[0].value, ...progress], new Array(6).fill(ID));
 });
 
-Deno.test("a part that JSON loses is named once, and a strict queue refuses it", async () => {
-  const lost = [NaN, Infinity, undefined, new Map(), new Set(), new Date(NaN), new Uint8Array(1)];
+Deno.test("a part that JSON would lose is refused and named, unless strictValues is false", () => {
+  const lost = [NaN, Infinity, new Map(), new Set(), new Date(NaN), new Uint8Array(1), Symbol()];
   const web = [new Response(), new FormData(), new File([], "a"), new DOMException("a")];
-  for (const part of [...lost, ...web, /a/, new Error("a"), Promise.resolve(), () => {}]) {
-    const value = { items: [1, part] };
-    const warnings = await warningsOf(() => [writeJson(value, "it"), writeJson(value, "it")]);
-    assertEquals(warnings.length, 1);
-    assertMatch(warnings[0], /value\.items\[1\] is /);
-    assertThrows(() => writeJson(value, "it", { strictValues: true }), Error, "value.items[1]");
+  const work = [Promise.resolve(), () => {}, [1].values(), [1].values().map(String)];
+  for (const part of [...lost, ...web, ...work, /a/, new Error("a")]) {
+    assertThrows(() => writeJson({ items: [1, part] }, "it"), Error, "value.items[1] is ");
+    assertThrows(() => writeJson([{ part }], "it"), Error, "value[0].part is ");
+    assertEquals(writeJson({ part }, "it", { strictValues: false }), JSON.stringify({ part }));
   }
-  const kept = { a: null, b: {}, c: undefined, d: new Date(0), e: -0, f: "\ud800" };
-  assertEquals(await warningsOf(() => writeJson(kept, "it", { strictValues: true })), []);
+  const order = new (class {
+    id = 1;
+    ship = () => {};
+  })();
+  const kept = { a: [null, undefined], b: order, c: undefined, d: new Date(0), e: -0, f: "\ud800" };
+  assertEquals(writeJson(kept, "it"), JSON.stringify(kept));
 });
 
-Deno.test("an unknown field of an option is named once", async () => {
-  const cases = {
-    '"key" of option rate': (client) =>
-      client.queue("a", { rate: { limit: 1, periodMs: 1, key: "tenant" } }),
-    '"ttl" of option fence': () => conditionsOf({ fence: { key: "a", token: 1, ttl: 1 } }),
-    '"type" of a header': () => encodeJob("", { headers: [{ key: "a", value: "", type: 1 }] }, 0),
-    '"linger" of the options of client.producer': (client) => client.producer({ linger: 1 }),
-    '"tlsCA" of the options of the client': () =>
-      Client.unconnected({ bootstrap: ["127.0.0.1:1"], tlsCA: "" }).close(),
-  };
-  for (const [text, run] of Object.entries(cases)) {
-    const warnings = await warningsOf((client) => [run(client), run(client)]);
-    assertEquals(warnings.map((line) => line.includes(text)), [true], `${text}: ${warnings}`);
+const UNFINISHED = {
+  "value[0] is a promise": () => [1].map(async () => {}),
+  "value.rows[0].query is a promise": () => ({ rows: [{ query: { then() {} } }] }),
+  "value[1] is a promise": () => new Map([[1, 1], [2, Promise.resolve()]]),
+  "value.pending[0] is a promise": () =>
+    new (class {
+      pending = [Promise.resolve()];
+    })(),
+  "value is a generator": function* () {},
+  "value.pages is a generator": () => ({ pages: (async function* () {})() }),
+  "value is a generator or an iterator": () => [1].values().map(String),
+  "value is a function": () => async () => {},
+  "value.at.run is a function": () => ({ at: { time: new Date(), run() {} } }),
+};
+
+Deno.test("a handler or a step that returns unfinished work fails its job with any options", async () => {
+  const output = { "~standard": { validate: (value) => ({ value }) } };
+  for (const options of [{}, { strictValues: false }, { keepResultsMs: 0 }, { output }]) {
+    const queue = client.queue("work", options);
+    for (const [reason, run] of Object.entries(UNFINISHED)) {
+      for (const handler of [run, (job) => job.step("work", run).then(() => {})]) {
+        const { state, errors: [{ message }] } = await runJob(queue, handler, null);
+        assertEquals(state, "dead");
+        assert(message.includes(reason) && message.includes("Promise.all"), message);
+        assertEquals(message.endsWith("function has already run"), handler !== run);
+      }
+    }
   }
+});
+
+Deno.test("the response of an SDK is no unfinished work, although it refers to callbacks", () => {
+  const socket = new (class {
+    closed = Promise.resolve();
+  })();
+  const request = new (class {
+    socket = socket;
+  })();
+  const response = {
+    config: { transforms: [String] },
+    request,
+    get body() {
+      throw new Error("The body has been read");
+    },
+  };
+  Object.assign(request, { response });
+  requireFinishedWork(response, "complete the job");
+});
+
+Deno.test("a result that JSON would change fails only a child, and a step's value its job", async () => {
+  const queue = client.queue("changed", { retries: 0 });
+  const cycle = { self: {} };
+  cycle.self = cycle;
+  for (const value of [{ sent: new Set([1]) }, NaN, new Map(), cycle]) {
+    const alone = await runJob(queue, () => value, null);
+    assertEquals([alone.state, alone.result], ["done", undefined]);
+    assertMatch(alone.errors[0].message, /the job is done, but its result was not stored\. Cannot/);
+    const { children } = await runJob(
+      queue,
+      (job) => job.parent ? value : job.children("all", [queue.child(1)], { repairable: false }),
+      null,
+    );
+    assertEquals(children[0].state, "dead");
+    const inStep = await runJob(queue, (job) => job.step("send", () => value), null);
+    assertEquals(inStep.state, "dead");
+    assertMatch(inStep.errors[0].message, /The step's function has already run$/);
+  }
+  const fetched = () => Promise.all([new Response(), undefined]);
+  const { result, errors } = await runJob(
+    queue,
+    (job) => job.step("all", fetched).then(fetched),
+    1,
+  );
+  assertEquals([result, errors], [[{}, null], []]);
+});
+
+Deno.test("an unknown field of an option is refused", async () => {
+  const job = () => new Job({ headers: [] }, {}, () => Promise.resolve(), () => {});
+  const cases = {
+    key: () => client.queue("a", { rate: { limit: 1, periodMs: 1, key: "tenant" } }),
+    ttl: () => conditionsOf({ fence: { key: "a", token: 1, ttl: 1 } }),
+    type: () => encodeJob("", { headers: [{ key: "a", value: "", type: 1 }] }, 0),
+    linger: () => client.producer({ linger: 1 }),
+    tlsCA: () => Client.unconnected({ bootstrap: ["127.0.0.1:1"], tlsCA: "" }),
+    tls: () => StoreClient.unconnected({ nodes: ["127.0.0.1:1"], tls: true }),
+    value: () => job().done({ value: 1 }),
+    after: () => job().retry({ after: "1s" }),
+    reason: () => job().reject({ reason: "invalid" }),
+    state: () => client.queue("q").job({ id: "a", state: "dead" }),
+    commit: () => client.consumer("g", ["t"]).stop({ commit: false }),
+    timestamp: () => encodeMessage({ value: "a", timestamp: 1 }),
+  };
+  for (const [name, run] of Object.entries(cases)) {
+    const error = await assertRejects(async () => await run(), Error, `"${name}"`);
+    assertEquals([error.code, /is unknown/.test(error.message)], ["invalid_argument", true]);
+  }
+  assertThrows(() => encodeMessage({ value: "a", id: "1" }), Error, "call client.enqueue");
+});
+
+Deno.test("what the library has returned may be passed back with all its fields", () => {
   const lock = new (class {
     key = "a";
     token = 1;
     signal = null;
   })();
-  assertEquals(await warningsOf(() => conditionsOf({ fence: lock })), []);
+  conditionsOf({ fence: lock });
+  client.queue("q").job({ id: "a", address: "q/0/0", attempts: 1 });
+  const consumed = { topic: "t", partition: 0, offset: 7, timestampMs: 1, compression: "none" };
+  assertEquals(encodeMessage({ ...consumed, key: null, value: "a", headers: [] }).timestampMs, 1);
 });
 
-Deno.test("an outcome, a reference to a job and a store's client warn about unknown fields", async () => {
-  const job = () => new Job({ headers: [] }, {}, () => Promise.resolve(), () => {});
-  const lines = await warningsOf(async (client) => {
-    await Promise.all([job().done({ result: 1 }), job().retry({ in: 1, error: "slow" })]);
-    client.queue("q").job({ id: "a", address: "q/0/0", attempts: 1 });
-    await Promise.all([job().done({ value: 1 }), job().retry({ after: "1s" })]);
-    await job().reject({ reason: "invalid" });
-    client.queue("q").job({ id: "a", state: "dead" });
-    StoreClient.unconnected({ nodes: ["127.0.0.1:1"], tls: true }).close();
-  });
-  const names = lines.map((line) => /The field "?(\w+)/.exec(line)[1]);
-  assertEquals(names, ["value", "after", "reason", "state", "tls"]);
+Deno.test("an option that the queue's settings would defeat is refused on every path", async () => {
+  const cases = [
+    [{ ordered: true }, { priority: "high" }, "is ordered, so it has no priorities"],
+    [{ debounce: { quietMs: 1 } }, { id: "a", key: "a" }, "the id is the job's key"],
+    [{ debounce: { quietMs: 1 } }, { id: "a", key: Uint8Array.of(97) }, "the id is the job's key"],
+  ];
+  for (const [settings, options, reason] of cases) {
+    const queue = client.queue("defeated", { ...settings, retries: 0 });
+    const calls = [
+      () => queue.add(1, options),
+      () => queue.addMany([{ data: 1, ...options }]),
+      () => runJob(queue, () => {}, 1, options),
+      () =>
+        runJob(queue, (job) => job.send(queue, 1, options), 1).then(({ errors }) => {
+          throw errors[0];
+        }),
+      ...options.id ? [] : [
+        () => queue.child(1, options),
+        () => queue.schedules.set("nightly", { cron: "0 3 * * *", ...options }),
+      ],
+    ];
+    for (const call of calls) await assertRejects(async () => await call(), Error, reason);
+  }
+  client.queue("ordered", { ordered: true }).child(1, { priority: "normal" });
 });

@@ -37,7 +37,8 @@ import { OldestFirst } from "./oldest_first.ts";
 import { RebalanceListeners } from "./rebalance_listeners.ts";
 import { RepeatedExpulsions } from "./repeated_expulsions.ts";
 import { requireFinishedWork } from "../values/unfinished_work.ts";
-import { warnAboutUnknownFields, warnOnce } from "../warnings.ts";
+import { requireKnownFields } from "../known_fields.ts";
+import { warnOnce } from "../warnings.ts";
 
 /** The codes with which a commit fails when the member has lost the partition or the topic. */
 const ENDING_CODES: readonly ErrorCode[] = [
@@ -373,7 +374,7 @@ export class Consumer implements AsyncIterable<Message> {
    * Call it again after your loop to await the commit.
    */
   stop(options: StopOptions = {}): Promise<void> {
-    warnAboutUnknownFields("the options of consumer.stop", options, { failed: true, leave: true });
+    requireKnownFields("the options of consumer.stop", options, { failed: true, leave: true });
     this.stopping ??= this.end(options);
     const stopped = this.calls.awaitStop(this.stopping);
     if (this.handlerCalls === null) return stopped;

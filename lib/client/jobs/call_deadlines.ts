@@ -2,7 +2,7 @@
 
 import { Deadline } from "../connection/deadline.ts";
 import { durationOption, requireKnownOptions, signalOption } from "../options.ts";
-import { type FieldNames, warnAboutUnknownFields } from "../warnings.ts";
+import { type FieldNames, requireKnownFields } from "../known_fields.ts";
 import { type EnqueueAccess, OPTION_NAMES } from "./enqueue.ts";
 import type { DeadlineOptions, EnqueueOptions } from "./enqueue_options.ts";
 
@@ -19,13 +19,13 @@ export function deadlineOf(client: Caller, options: DeadlineOptions): Deadline |
   return new Deadline(client.clock, durationOption("timeoutMs", timeoutMs, 1), signal);
 }
 
-/** Like {@link deadlineOf}, for a call that has no other options, and only warns about unknown ones. */
+/** Like {@link deadlineOf}, for a call that has no other options. */
 export function callDeadlineOf(
   client: Caller,
   call: string,
   options: DeadlineOptions | undefined,
 ): Deadline | undefined {
-  warnAboutUnknownFields(`the options of ${call}`, options, DEADLINE_OPTIONS);
+  requireKnownFields(`the options of ${call}`, options, DEADLINE_OPTIONS);
   return deadlineOf(client, options ?? {});
 }
 

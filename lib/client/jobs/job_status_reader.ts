@@ -25,7 +25,7 @@ import {
   type WireJobStatus,
 } from "../../protocol/mod.ts";
 import { coordinatorPartitionOf, isCoordinatorTopicMissing } from "../connection/coordinators.ts";
-import { warnAboutUnknownFields } from "../warnings.ts";
+import { requireKnownFields } from "../known_fields.ts";
 import { formatJobAddress, parseJobReference } from "../../protocol/jobs/job_address.ts";
 import type { SearchAccess } from "../search/search_sources.ts";
 import { statusFromHistory } from "./forgotten_results.ts";
@@ -98,7 +98,7 @@ export function targetOf(reference: JobReference): JobTarget {
   }
   // A job from a list also names itself, and has other fields by design.
   if (!Object.hasOwn(reference ?? {}, "address")) {
-    warnAboutUnknownFields("the reference to a job", reference, { id: true });
+    requireKnownFields("the reference to a job", reference, { id: true });
   }
   return { address: null, id: validJobId(reference?.id) };
 }

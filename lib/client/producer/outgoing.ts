@@ -6,8 +6,10 @@
 import { utf8 } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
+import { visible } from "../../base/text/visible.ts";
+import type { Message } from "../consumer/message.ts";
 import { checkMessage, headersSize, type RecordHeader } from "../../protocol/batch/batch_writer.ts";
-import { type FieldNames, warnAboutUnknownFields } from "../warnings.ts";
+import { type FieldNames, requireKnownFields, unknownFieldOf } from "../known_fields.ts";
 
 /** Bytes, or text that is sent as UTF-8. */
 export type BytesOrText = Uint8Array | string;
@@ -56,6 +58,17 @@ export interface EncodedMessage {
   readonly sizeBytes: number;
 }
 
+/** A consumed message may be forwarded as it is. */
+const MESSAGE_FIELDS: FieldNames<OutgoingMessage & Message> = {
+  key: true,
+  value: true,
+  partition: true,
+  headers: true,
+  timestampMs: true,
+  topic: true,
+  offset: true,
+  compression: true,
+};
 const HEADER_FIELDS: FieldNames<OutgoingHeader> = { key: true, value: true };
 const NO_HEADERS: readonly RecordHeader[] = [];
 
@@ -65,6 +78,13 @@ const NO_HEADERS: readonly RecordHeader[] = [];
  */
 export function encodeMessage(message: OutgoingMessage): EncodedMessage {
   if (typeof message !== "object" || message === null) throw invalid("it is not an object");
+  const unknown = unknownFieldOf(message, MESSAGE_FIELDS);
+  if (unknown !== null) {
+    const advice = unknown === "id"
+      ? "Only a job has an id, so call client.enqueue"
+      : "A message has key, value, partition, headers and timestampMs";
+    throw invalid(`its field ${visible(unknown)} is unknown. ${advice}`);
+  }
   const key = bytesOf(message.key ?? null, "key");
   const value = bytesOf(message.value, "value");
   const { timestampMs } = message;
@@ -94,7 +114,7 @@ function encodeHeaders(headers: readonly OutgoingHeader[] = NO_HEADERS): readonl
 }
 
 function encodeHeader(header: OutgoingHeader): RecordHeader {
-  warnAboutUnknownFields("a header", header, HEADER_FIELDS);
+  requireKnownFields("a header", header, HEADER_FIELDS);
   const { key, value } = header;
   if (typeof key !== "string") throw invalid("the key of a header is not text");
   return { key, value: bytesOf(value, "header value") };

@@ -26,6 +26,7 @@ import type { QueueHandler, QueueOptions, QueueProcessOptions } from "./queue_ty
 import { prepareSentTopics } from "./sent_topics.ts";
 import { printWarning } from "../system_stderr.ts";
 import { valueOptionsOf } from "../values/json_values.ts";
+import { requireFinishedWork } from "../values/unfinished_work.ts";
 import type { ValueOptions } from "../values/value_options.ts";
 import { WORKFLOW_VERSION } from "../workers/work_options.ts";
 
@@ -152,7 +153,10 @@ async function checkOutput(
   output: unknown,
   options: ValueOptions,
 ) {
-  const value = parsedJson(jsonOf(output, "the job's result", undefined, options), options);
+  requireFinishedWork(output, "complete the job");
+  // The job decides what becomes of a valid result that JSON would change.
+  const lenient = { exactIntegers: options.exactIntegers, strictValues: false };
+  const value = parsedJson(jsonOf(output, "the job's result", undefined, lenient), options);
   await validated(schema, value, "store the result of the job");
 }
 

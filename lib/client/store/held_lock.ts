@@ -15,7 +15,7 @@ import { visible } from "../../base/text/visible.ts";
 import { LOCK_RETRY_DELAY_MS, type LockAccess } from "./lock_holder.ts";
 import type { LockSettings } from "./lock_options.ts";
 import type { Lock, LockReleaseOptions } from "./lock_types.ts";
-import { warnAboutUnknownFields } from "../warnings.ts";
+import { requireKnownFields } from "../known_fields.ts";
 
 const RENEWALS_PER_TTL = 6;
 const RELEASE_TIMEOUT_MS = 10_000;
@@ -64,7 +64,7 @@ export class HeldLock implements Lock {
   }
 
   release(options: LockReleaseOptions = {}): Promise<boolean> {
-    warnAboutUnknownFields("the options of lock.release", options, { ignoreHold: true });
+    requireKnownFields("the options of lock.release", options, { ignoreHold: true });
     const { ignoreHold = false } = options;
     if (this.released !== null) return this.released;
     const timeoutMs = this.signal.aborted ? LOST_RELEASE_TIMEOUT_MS : RELEASE_TIMEOUT_MS;

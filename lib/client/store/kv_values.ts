@@ -21,7 +21,7 @@ import type { KvChange, KvEntry, KvWriteOptions } from "./kv_types.ts";
 import { integerOption } from "../options.ts";
 import { readJson } from "../values/json_values.ts";
 import type { ValueOptions } from "../values/value_options.ts";
-import { warnAboutUnknownFields } from "../warnings.ts";
+import { requireKnownFields } from "../known_fields.ts";
 import type { BytesOrText } from "../producer/outgoing.ts";
 
 /** Up to this length, a loop encodes a key faster than `TextEncoder`. */
@@ -97,7 +97,7 @@ export function conditionsOf({ ifRevision, ifRevisionIn, fence }: KvWriteOptions
     const reason = "it is not a lock. Pass the lock object that you hold, not its name or token";
     throw new TrilogError("invalid_argument", `Cannot use option fence: ${reason}`);
   }
-  warnAboutUnknownFields("option fence", fence, { key: true, token: true });
+  requireKnownFields("option fence", fence, { key: true, token: true });
   return {
     ifRevision: ifRevision === undefined
       ? ifRevisionIn ?? null

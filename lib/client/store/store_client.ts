@@ -19,7 +19,7 @@ import { rejectForApplication } from "../application_wording.ts";
 import type { Lock, LockHolder, LockOptions, WatchLockOptions } from "./lock_types.ts";
 import { Locks } from "./locks.ts";
 import { addressesOption, tokenOption } from "../options.ts";
-import { type FieldNames, warnAboutUnknownFields } from "../warnings.ts";
+import { type FieldNames, requireKnownFields } from "../known_fields.ts";
 
 /** Options for connecting to the nodes of `trilog kv`. Only `nodes` is required. */
 export interface StoreClientOptions {
@@ -100,7 +100,7 @@ export class StoreClient {
     // Commands have a credential, and pass their own options on together with those of the library.
     const isApplication = options.credential === undefined;
     if (isApplication) {
-      warnAboutUnknownFields("the options of StoreClient", options, OPTIONS);
+      requireKnownFields("the options of StoreClient", options, OPTIONS);
     }
     const { name = "client", tlsCa } = options;
     const token = tokenOption(options.token);

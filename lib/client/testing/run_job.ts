@@ -12,7 +12,7 @@ import {
   type StepFailure,
 } from "../../client/mod.ts";
 import { integerOption, requireKnownOptions } from "../options.ts";
-import { warnAboutUnknownFields } from "../warnings.ts";
+import { requireKnownFields } from "../known_fields.ts";
 import { failureOf } from "../workflows/failed_steps.ts";
 import { codeOf } from "../workflows/failure_codes.ts";
 import { clippedStepError, problemOfStepName } from "../../protocol/jobs/job_steps.ts";
@@ -60,7 +60,7 @@ export async function runJob<Input, Output, Data, Result>(
     throw invalid('its signals are not a list such as [{ name: "approved", value: 1 }]');
   }
   for (const signal of signals) {
-    warnAboutUnknownFields("option signals", signal, { name: true, value: true, id: true });
+    requireKnownFields("option signals", signal, { name: true, value: true, id: true });
   }
   const { name, declared, setup: { topic } } = queue;
   const text = jsonOf(data, "the job", undefined, declared);

@@ -26,7 +26,7 @@ import {
 import type { StopFailures } from "./stop_failures.ts";
 import type { Message } from "../consumer/message.ts";
 import { requireKnownOptions } from "../options.ts";
-import { warnAboutUnknownFields } from "../warnings.ts";
+import { requireKnownFields } from "../known_fields.ts";
 import { validDelayMs } from "../../protocol/jobs/delays.ts";
 import { HOLD_MS } from "../../protocol/jobs/job_versions.ts";
 
@@ -115,7 +115,6 @@ export interface FailureObserver {
 }
 
 const DONE_OPTIONS = { result: true };
-const OUTCOME_OPTIONS = { in: true, delayMs: true, error: true };
 const ABANDONED_MESSAGE = "The worker left its loop without reporting an outcome for the job";
 
 /** A job in the form in which its group delivers it. */
@@ -323,7 +322,7 @@ export class Job {
    */
   done(options: DoneOptions = {}): Promise<void> {
     if (this.reported !== null) return this.reported;
-    warnAboutUnknownFields("the options of job.done", options, DONE_OPTIONS);
+    requireKnownFields("the options of job.done", options, DONE_OPTIONS);
     return this.complete(options?.result);
   }
 
@@ -444,7 +443,7 @@ export class Job {
    */
   reject(options: FailureOptions = {}): Promise<void> {
     if (!isReason(options)) {
-      warnAboutUnknownFields("the options of job.reject", options, { error: true });
+      requireKnownFields("the options of job.reject", options, { error: true });
     }
     return this.end("reject", { error: isReason(options) ? options : options.error });
   }
@@ -608,16 +607,10 @@ function isReason(given: unknown): boolean {
   return typeof given === "string" || isError(given);
 }
 
-/**
- * Returns the options of a retry or a release. A number under an unknown name is refused, because
- * it is probably a delay, and ignoring it would run the job again at once. Other unknown options
- * cause only a warning, because released versions accept them.
- */
+/** A JavaScript caller may pass the delay or the reason itself instead of the options. */
 function outcomeOptions(given: PauseOptions & FailureOptions): PauseOptions & FailureOptions {
   if (typeof given === "number") return { in: given };
   if (isReason(given)) return { error: given };
-  const numbers = Object.entries(given ?? {}).filter(([, value]) => typeof value === "number");
-  requireKnownOptions(Object.fromEntries(numbers), ["in", "delayMs", "error"]);
-  warnAboutUnknownFields("the options of job.retry or job.release", given, OUTCOME_OPTIONS);
+  requireKnownOptions(given ?? {}, ["in", "delayMs", "error"]);
   return given ?? {};
 }

@@ -10,6 +10,7 @@ import {
   STABLE_KEY_REQUEST,
 } from "../../protocol/jobs/job_messages.ts";
 import { withIdMark } from "../../protocol/jobs/sent_ids.ts";
+import { requireEffectiveOptions } from "../jobs/defeated_options.ts";
 import { encodeJob } from "../jobs/enqueue.ts";
 import { jsonOf, parsedJson, validated } from "../jobs/job_json.ts";
 import { jobValue } from "../jobs/job_message.ts";
@@ -46,6 +47,7 @@ export function outgoingOf(
       "result of client.queue or client.event as the first argument";
     throw new TrilogError("invalid_argument", `Cannot send a message: ${reason}`);
   }
+  requireEffectiveOptions(to.name, to.declared, options);
   const text = jsonOf(value, "the job", undefined, to.declared);
   const message = encode(to.name, text ?? "");
   const headers = [...message.headers, KEY_REQUEST];

@@ -16,6 +16,7 @@ from ._json import convert
 from ._options import Duration, Fields, seconds_of
 from ._records import JobFailedError, JobStatus, Output
 from ._requests import RESPONSE_TIMEOUT, Operation, Pause, Request, is_outage, path_of, request_id
+from ._returned import refusal_of_result
 from ._transport import Transport
 
 _LONG_POLL_SECONDS = 20
@@ -129,6 +130,8 @@ class _Wait:
         while response["keeps_results"] and not response["job"]["ended"]:
             response = yield from self._poll()
         status = self.status_of(response)
+        if (refusal := refusal_of_result(response["job"]["result"], status.address)) is not None:
+            raise refusal
         if status.state == "done" and (response["keeps_results"] or status.result is not None):
             return status.result
         if status.ended and status.state not in ("forgotten", "done"):
@@ -163,7 +166,8 @@ class _Wait:
         job = response["job"]
         kind = self._queue.output if job["state"] == "done" else None
         status: JobStatus[Any] = convert(JobStatus, {**job, "result": None}, "read the status")
-        result = convert(kind, job["result"], "use the result of the job")
+        is_refused = refusal_of_result(job["result"], status.address) is not None
+        result = None if is_refused else convert(kind, job["result"], "use the result of the job")
         return dataclasses.replace(status, id=status.id or self._handle._id, result=result)
 
     def _poll(self, **condition: int) -> Operation[Fields]:
@@ -295,7 +299,8 @@ class JobHandle(_Handle, Generic[Output]):
         """Waits for the value that the handler returns, also through retries and failovers.
 
         Raises `JobFailedError`, or a `TrilogError` with the code `deadline_exceeded`, `forgotten`
-        or `results_not_kept`. A timeout of None sets no limit.
+        or `results_not_kept`, or `invalid_argument` if JSON would have changed the result.
+        A timeout of None sets no limit.
         """
         result: Output = self._run(_Wait(self, timeout).result())
         return result

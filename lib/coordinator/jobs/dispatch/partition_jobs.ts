@@ -205,7 +205,7 @@ export class PartitionJobs {
       }
       queue.uncachedSinceMs = null;
       const expiry = typeof found === "string" ? null : expiryOf(found, round);
-      if (typeof found !== "string" && (expiry === "future" || hasBegun(this.recordOf(offset)))) {
+      if (typeof found !== "string" && (expiry === "future" || !this.mayExpire(offset))) {
         return found;
       }
       const kind = typeof found === "string" ? found : "expire";
@@ -218,6 +218,11 @@ export class PartitionJobs {
     // The next round lists more jobs of this queue. Until then the queue counts as loading, so that
     // other queues do not take its share of the deliveries.
     return this.order === null && !queue.due.isComplete ? "loading" : null;
+  }
+
+  /** A job that has begun must end its work, and whoever retries a dead job wants it to run. */
+  private mayExpire(offset: number): boolean {
+    return !hasBegun(this.recordOf(offset)) && !this.sharePartition.table.at(offset)?.wasRevived;
   }
 
   recordOf(offset: number): JobRecord | undefined {

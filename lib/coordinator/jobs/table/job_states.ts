@@ -68,6 +68,8 @@ export interface JobRange extends SpanValues {
   readonly isSuspended: boolean;
   /** Whether the jobs have been delivered before, even if that did not count as an attempt. */
   readonly wasDelivered: boolean;
+  /** Whether the jobs were retried after their death, so that they no longer expire. */
+  readonly wasRevived: boolean;
 }
 
 export type JobProperties = Omit<JobRange, "from" | "to" | keyof SpanValues>;
@@ -81,6 +83,7 @@ export const NEW_JOB: JobProperties = {
   isPrefetched: false,
   isSuspended: false,
   wasDelivered: false,
+  wasRevived: false,
 };
 
 /** Returns whether a job waits for its first delivery. */
@@ -88,7 +91,8 @@ export function isUnstarted({ state, wasDelivered }: JobProperties): boolean {
   return (state === "waiting" || state === "blocked") && !wasDelivered;
 }
 
-// From its lowest bit on, a tag holds the state, the priority, three flags and the attempts.
+// From its lowest bit on, a tag holds the state, the priority, three flags, the attempts and one more
+// flag.
 const STATE_BITS = 0b111;
 const PRIORITY_SHIFT = 3;
 const SUSPECT = 1 << 5;
@@ -96,22 +100,24 @@ const SUSPECT = 1 << 5;
 const PREFETCHED_OR_SUSPENDED = 1 << 6;
 const DELIVERED = 1 << 7;
 const ATTEMPT = 1 << 8;
+const REVIVED = 2 ** 48;
 
 export function tagOf(job: JobProperties): number {
   return job.attempts * ATTEMPT + STATES.indexOf(job.state) +
     (PRIORITIES.indexOf(job.priority) << PRIORITY_SHIFT) + (job.isSuspect ? SUSPECT : 0) +
     (job.isPrefetched || job.isSuspended ? PREFETCHED_OR_SUSPENDED : 0) +
-    (job.wasDelivered || job.attempts > 0 ? DELIVERED : 0);
+    (job.wasDelivered || job.attempts > 0 ? DELIVERED : 0) + (job.wasRevived ? REVIVED : 0);
 }
 
 export function jobRangeOf({ from, to, tag, value }: Span): JobRange {
   const state = STATES[tag & STATE_BITS];
   const isDead = state === "dead" || state === "copied";
+  const wasRevived = tag >= REVIVED;
   return {
     from,
     to,
     state,
-    attempts: Math.floor(tag / ATTEMPT),
+    attempts: Math.floor((wasRevived ? tag - REVIVED : tag) / ATTEMPT),
     deliveryId: state === "leased" ? value : 0,
     dueAtMs: state === "leased" || isDead ? 0 : value,
     diedAtMs: isDead ? value : 0,
@@ -120,6 +126,7 @@ export function jobRangeOf({ from, to, tag, value }: Span): JobRange {
     isPrefetched: (tag & PREFETCHED_OR_SUSPENDED) !== 0 && state === "leased",
     isSuspended: (tag & PREFETCHED_OR_SUSPENDED) !== 0 && state !== "leased",
     wasDelivered: (tag & DELIVERED) !== 0,
+    wasRevived,
   };
 }
 

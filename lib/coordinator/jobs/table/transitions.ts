@@ -3,7 +3,7 @@
  * kinds, and `job_states.ts` describes the states.
  */
 
-import { type HasFeatureLevel, levelOf } from "../../../base/levels.ts";
+import { type HasFeatureLevel, levelOf, REVIVED_JOBS_LEVEL } from "../../../base/levels.ts";
 import { JOB_SCAN_LEVEL } from "../../../base/stored_levels.ts";
 import type { LogMs } from "../../../base/time/time_kinds.ts";
 import type { Change } from "./changes.ts";
@@ -65,7 +65,12 @@ export function changedJob(
       return state === "waiting" ? moved(job, "waiting", attempts, newDueTime) : null;
     case "revive":
       if (state !== "dead" && state !== "copied") return null;
-      return { ...moved(NEW_JOB, "waiting", 0, newDueTime), priority, wasDelivered: isScanned };
+      return {
+        ...moved(NEW_JOB, "waiting", 0, newDueTime),
+        priority,
+        wasDelivered: isScanned,
+        wasRevived: levelOf(context) >= REVIVED_JOBS_LEVEL,
+      };
     case "suspect":
       return isCurrentDelivery ? { ...job, isSuspect: true } : null;
     case "block":
@@ -116,7 +121,7 @@ function changedStepJob(
 }
 
 function moved(
-  { priority, isSuspect, wasDelivered }: JobProperties,
+  { priority, isSuspect, wasDelivered, wasRevived }: JobProperties,
   state: JobState,
   attempts: number,
   { deliveryId = 0, dueAtMs = 0, diedAtMs = 0 }: Partial<SpanValues>,
@@ -133,5 +138,6 @@ function moved(
     isPrefetched,
     isSuspended: false,
     wasDelivered,
+    wasRevived,
   };
 }

@@ -531,7 +531,7 @@ const ATTEMPTS_MODULUS = 2 ** 30;
  * because deliveries and key locks do not outlast a restore.
  */
 function savedJobsOf(jobs: JobRange, keepsClaims: boolean): SavedJobs {
-  const { from, to, state, attempts, priority, isSuspect, isSuspended } = jobs;
+  const { from, to, state, attempts, priority, isSuspect, isSuspended, wasRevived } = jobs;
   const isCopied = state === "copied";
   // The flag is needed only for a job that was delivered but has no attempts, because an attempt
   // implies a delivery. A blocked job never gets it: it is saved as waiting, and the flag would
@@ -539,10 +539,13 @@ function savedJobsOf(jobs: JobRange, keepsClaims: boolean): SavedJobs {
   const wasDelivered = state === "leased"
     ? keepsClaims && attempts === 1
     : jobs.wasDelivered && attempts === 0 && state !== "blocked";
-  const hasDetails = priority !== "normal" || isSuspect || wasDelivered || isCopied || isSuspended;
+  const hasDetails = priority !== "normal" || isSuspect || wasDelivered || isCopied ||
+    isSuspended || wasRevived;
   const common = {
     count: to - from,
-    details: hasDetails ? { priority, isSuspect, wasDelivered, isCopied, isSuspended } : null,
+    details: hasDetails
+      ? { priority, isSuspect, wasDelivered, isCopied, isSuspended, wasRevived }
+      : null,
   };
   // The outcome of a running job is unknown, so its current attempt does not count.
   if (state === "leased") {
@@ -564,6 +567,7 @@ function restoredJob({ state, attempts, details }: SavedJobs): JobProperties {
     priority: details?.priority ?? "normal",
     isSuspect: details?.isSuspect ?? false,
     wasDelivered: details?.wasDelivered ?? false,
+    wasRevived: details?.wasRevived ?? false,
     isSuspended: state === "waiting" && (details?.isSuspended ?? false),
   };
 }

@@ -42,7 +42,13 @@ def encoded(
     # Invalid headers are left for the server to refuse.
     if has_stable_key and isinstance(headers := message.get("headers", {}), Mapping):
         message["headers"] = {**headers, SENT_HEADER: "key"}
-    return json.loads(dumps(message, "send the message")), len(body)
+    message = json.loads(dumps(message, "send the message"))
+    try:
+        # A server would refuse the whole report, with the outcomes of other jobs.
+        json.dumps(message, ensure_ascii=False).encode()
+    except UnicodeEncodeError as error:
+        raise invalid("send the message", str(error)) from error
+    return message, len(body)
 
 
 def warn_unless_json(queue: str, value: object) -> None:

@@ -54,6 +54,7 @@ class Outgoing:
         self, topic: object, value: object, options: SendOptions, *, is_at_end: bool = False
     ) -> tuple[Fields, int]:
         if recipient := recipient_of(topic):
+            recipient.require_effective(options)
             # An invalid input depends on data, so it is no mistake of usage.
             topic, value = (
                 recipient.name,
