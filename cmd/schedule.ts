@@ -1,11 +1,13 @@
 /**
- * This module declares `trilog schedule` and its subcommands, which manage the cron schedules of a
+ * This module declares `trilog schedule` and its subcommands, which manage the schedules of a
  * topic.
  */
 
 import {
   deleteSchedule,
   listSchedules,
+  pauseSchedule,
+  resumeSchedule,
   runSchedule,
   setFlags,
   setSchedule,
@@ -23,11 +25,14 @@ const set = defineCommand({
   details: "The cluster adds one job to the queue at every time that matches the cron\n" +
     "expression, even if some servers fail. The fields of the expression are minute,\n" +
     "hour, day, month and weekday. An optional field for seconds may come first.\n" +
+    "With --every, the times are the multiples of that interval since 1970.\n" +
     "If the schedule exists, its whole definition is replaced, so omitted flags return\n" +
-    "to their defaults. Setting the same definition again has no effect.",
+    "to their defaults. Setting the same definition again has no effect. A paused\n" +
+    "schedule stays paused.",
   examples: [
     "trilog schedule set reports nightly --cron '0 3 * * *' --zone Europe/Berlin --value '{}'",
     "trilog schedule set billing hourly --cron @hourly --missed all",
+    "trilog schedule set syncs tenant:42 --every 90s",
   ],
   positionals: topicAndName,
   flags: setFlags,
@@ -62,6 +67,32 @@ const run = defineCommand({
   run: runSchedule,
 });
 
+const pause = defineCommand({
+  name: "pause",
+  summary: "stop the ticks of a schedule until it is resumed",
+  details: "The schedule stays paused when a deployment sets it again.",
+  examples: [
+    "trilog schedule pause reports nightly",
+    "trilog schedule pause reports nightly --json",
+  ],
+  positionals: topicAndName,
+  flags: queueFlags,
+  run: pauseSchedule,
+});
+
+const resume = defineCommand({
+  name: "resume",
+  summary: "let a paused schedule continue",
+  details: "The schedule adds no jobs for the ticks of the pause.",
+  examples: [
+    "trilog schedule resume reports nightly",
+    "trilog schedule resume reports nightly --json",
+  ],
+  positionals: topicAndName,
+  flags: queueFlags,
+  run: resumeSchedule,
+});
+
 const remove = defineCommand({
   name: "delete",
   summary: "delete a schedule",
@@ -77,10 +108,10 @@ const remove = defineCommand({
 
 export const command = defineCommand({
   name: "schedule",
-  summary: "add jobs to a queue or topic at times given by cron expressions",
+  summary: "add jobs to a queue or topic at intervals or at the times of cron expressions",
   examples: [
     "trilog schedule set reports nightly --cron '0 3 * * *'",
     "trilog schedule list reports",
   ],
-  subcommands: [set, list, show, run, remove],
+  subcommands: [set, list, show, run, pause, resume, remove],
 });

@@ -150,7 +150,7 @@ export const DEFAULT_LIMITS: ServerLimits = {
   pageSpans: 10_000,
   listedSchedules: 100,
 
-  schedules: 1_000,
+  schedules: 10_000,
   missedTicks: 1_000,
   transactionalIds: 10_000,
   groupsBytes: limits.groupsBytes,

@@ -214,7 +214,13 @@ export type { BytesOrText, OutgoingHeader, OutgoingMessage } from "./producer/ou
 export { type Fetched, PartitionReader, type ReaderOptions } from "./consumer/partition_reader.ts";
 export { Producer } from "./producer/producer.ts";
 export type { Delivered, DeliveryCallback, ProducerOptions } from "./producer/producer_options.ts";
-export type { Schedule, ScheduleOptions, ScheduleRun, Schedules } from "./jobs/schedule_options.ts";
+export type {
+  IntervalOptions,
+  Schedule,
+  ScheduleOptions,
+  ScheduleRun,
+  Schedules,
+} from "./jobs/schedule_options.ts";
 export { type AddedJob, JobFailedError, type JobHandle } from "./jobs/job_handle.ts";
 export type {
   JobOutcome,
@@ -278,10 +284,12 @@ export type {
   AddOptions,
   JobToAdd,
   QueueHandler,
+  QueueIntervalOptions,
   QueueJobDetails,
   QueueJobPage,
   QueueOptions,
   QueueProcessOptions,
+  QueueSchedule,
   QueueScheduleOptions,
   QueueSchedules,
   QueueSettings,

@@ -22,7 +22,7 @@ import { pack, type Packable, unpack } from "../base/encoding/msgpack.ts";
 import { partitionOffsets, partitionRef } from "../protocol/coordinators.ts";
 import { GAP_REASONS } from "../protocol/jobs/job_history.ts";
 import { failurePage } from "../protocol/jobs/jobs.ts";
-import { scheduleDefinition } from "../protocol/jobs/schedules.ts";
+import { pausedFlag, scheduleDefinition, scheduleName } from "../protocol/jobs/schedules.ts";
 import { moveTask } from "../protocol/sqs/sqs.ts";
 import { stepsPage } from "../protocol/backups/step_backups.ts";
 import { decision, ended, producer } from "../protocol/transactions.ts";
@@ -279,24 +279,26 @@ const commandTypes = {
    * level 3.
    */
   set_schedule: defineCommand(123, {
-    name: t.name,
+    name: scheduleName,
     /** The partition that receives the messages. */
     target: partitionRef,
     definition: scheduleDefinition,
     /**
      * `nextAtMs` is the first tick after `plannedAtMs`. Both fields are ignored if the cron
-     * expression, the zone and the partition are unchanged.
+     * expression, the zone, the interval and the partition are unchanged.
      */
     plannedAtMs: t.whole,
     nextAtMs: t.nullable(t.whole),
     /** Whether a stored schedule of this name belongs to the same topic, and not to a deleted one. */
     isSameTopic: t.flag,
+    /** Whether a restore pauses the schedule. False resumes nothing. */
+    isPaused: pausedFlag,
   }),
-  delete_schedule: defineCommand(124, { topic: t.name, name: t.name, requestId: t.token }),
+  delete_schedule: defineCommand(124, { topic: t.name, name: scheduleName, requestId: t.token }),
   /** Records the last and the next tick of a schedule, if it still has this version. */
   advance_schedule: defineCommand(125, {
     topic: t.name,
-    name: t.name,
+    name: scheduleName,
     version: t.whole,
     plannedAtMs: t.whole,
     nextAtMs: t.nullable(t.whole),
@@ -304,6 +306,15 @@ const commandTypes = {
   }),
   /** Only logs of feature level 3 have it. It records the time that a leader last trusted. */
   record_clock: defineCommand(126, { trustedMs: t.whole, jumpedToMs: t.whole }),
+  /** Pauses or resumes a schedule, if it still has this version. It requires feature level 10. */
+  pause_schedule: defineCommand(127, {
+    topic: t.name,
+    name: scheduleName,
+    version: t.whole,
+    isPaused: t.flag,
+    plannedAtMs: t.whole,
+    nextAtMs: t.nullable(t.whole),
+  }),
   /** Leaves the rate counters to the next leader. It requires feature level 6. */
   pass_rates: defineCommand(187, { groups: t.list(passedGroup) }),
   /** Stores the outcome of an administrative change. It requires feature level 8. */

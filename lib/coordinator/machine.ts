@@ -390,6 +390,7 @@ export class GroupMachine implements StateMachine {
         transactions.transfer(command);
         return true;
       case "set_schedule":
+      case "pause_schedule":
       case "delete_schedule":
       case "advance_schedule":
       case "record_clock":
@@ -447,7 +448,7 @@ export class GroupMachine implements StateMachine {
   }
 
   private changeSchedules(command: ScheduleCommand, context: ApplyContext): Packable {
-    const change = () => scheduleResponse.encode(this.schedules.apply(command, context.index));
+    const change = () => scheduleResponse.encode(this.schedules.apply(command, context));
     return catchRefusal(context, change);
   }
 

@@ -95,6 +95,11 @@ def test_options_in_the_forms_of_celery_are_converted_or_explained(client, name)
         queue.schedules.set("often", timedelta(minutes=5))
     zone = ZoneInfo("Europe/Berlin")
     assert queue.schedules.set("yearly", "0 0 1 1 *", zone=zone).zone == zone.key
+    often = queue.schedules.set("tenant:7", every=timedelta(days=300), data=7)
+    assert (often.every_seconds, often.data, often.paused) == (300 * 86_400, 7, False)
+    assert queue.schedules.pause("tenant:7").next_at is None
+    assert [one.paused for one in queue.schedules.list()] == [True, False]
+    assert queue.schedules.resume("tenant:7").next_at is not None
 
 
 def test_only_a_worker_changes_the_settings_of_an_existing_queue(client, name, work):

@@ -60,8 +60,8 @@ export const jobIdMutants: readonly Mutant[] = [
   {
     name: "stale-advance-applies",
     file: `${SCHEDULES}/schedule_table.ts`,
-    find: "if (schedule?.version !== version) return false;",
-    put: "if (schedule === undefined) return false;",
+    find: "if (schedule?.version !== version) return false;\n    this.put({ ...schedule, planned",
+    put: "if (schedule === undefined) return false;\n    this.put({ ...schedule, planned",
     breaks: "A changed schedule ticks once more by its former cron expression.",
     killers: [SCHEDULER_TEST],
   },

@@ -14,7 +14,8 @@ export const LIBRARIES: readonly Library[] = [
       "Connecting": "Client ClientOptions OpenTelemetryApi",
       "Queues":
         "Queue BaseQueue QueueOptions ValueOptions QueueSettings AddOptions JobToAdd AddManyError QueueJob " +
-        "QueueHandler QueueProcessOptions QueueSchedules QueueScheduleOptions StandardSchema " +
+        "QueueHandler QueueProcessOptions QueueSchedules QueueScheduleOptions " +
+        "QueueIntervalOptions QueueSchedule StandardSchema " +
         "StandardSchemaResult StandardSchemaIssue Requeued QueueJobDetails QueueJobPage",
       "Events": "EventTopic EventOptions Subscription SubscriptionOptions",
       "Steps, waits and children":
@@ -31,8 +32,8 @@ export const LIBRARIES: readonly Library[] = [
         "JobSearchFilter JobSearchOptions JobSearchPage JobHistory FoundJob FoundJobState " +
         "FoundInput JobSearchOmission JobSearchOmissionKind",
       "Topics": "CreateTopicOptions AlterTopicOptions TopicDetails",
-      "Adding jobs":
-        "EnqueueOptions DeadlineOptions Enqueued Schedules ScheduleOptions Schedule ScheduleRun",
+      "Adding jobs": "EnqueueOptions DeadlineOptions Enqueued Schedules ScheduleOptions " +
+        "IntervalOptions Schedule ScheduleRun",
       "Enqueueing in a database transaction": "Relay RelayOptions OutboxQuery OutboxDialect " +
         "InvalidOutboxRow outboxSchema",
       "Running jobs": "Job JobHandler JobProcessor ProcessOptions WorkOptions Worker " +

@@ -95,10 +95,14 @@ function* committedOffsetsOf(machine: GroupMachine): Generator<StatePart> {
     const committedOffsets = { groups: groups.list(), consumers: consumers.list() };
     yield* offsetParts(committedOffsets, ` in ${topic}/${partition}`);
   }
-  for (const { name, target, definition, lastAtMs, nextAtMs } of machine.schedules.list()) {
+  for (
+    const { name, target, definition, lastAtMs, nextAtMs, isPaused } of machine.schedules.list()
+  ) {
     const [last, next] = [lastAtMs, nextAtMs]
       .map((tickMs) => tickMs === null ? "none" : new Date(tickMs).toISOString());
-    const value = `${definition.cron} (${definition.zone}), last tick ${last}, next tick ${next}`;
+    const { cron, zone, everyMs } = definition;
+    const times = everyMs === null ? `${cron} (${zone})` : `every ${everyMs} ms`;
+    const value = `${times}, last tick ${last}, ${isPaused ? "paused" : `next tick ${next}`}`;
     yield { name: `schedule ${name} of ${target.topic}/${target.partition}`, value };
   }
   for (const { name, sharePartitions } of machine.list()) {

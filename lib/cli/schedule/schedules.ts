@@ -1,8 +1,9 @@
 /** This module implements the subcommands of `trilog schedule`, and formats schedules for display. */
 
 import { displayText, textOf } from "../../base/encoding/bytes.ts";
+import { formatDuration } from "../../base/text/units.ts";
 import { printable } from "../../base/text/visible.ts";
-import type { Schedule } from "../../client/jobs/schedule_options.ts";
+import type { Schedule, ScheduleOptions } from "../../client/jobs/schedule_options.ts";
 import { PRIORITIES } from "../../protocol/mod.ts";
 import { noSuchSchedule } from "../../protocol/jobs/schedules.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
@@ -19,10 +20,10 @@ import type { Client } from "../../client/client.ts";
 export const setFlags = {
   cron: {
     type: "string",
-    required: true,
     placeholder: "EXPRESSION",
     help: "when to add a job, such as '0 3 * * *' or @hourly",
   },
+  every: { type: "duration", help: "add a job at this interval instead, such as 90s" },
   zone: {
     type: "string",
     default: "UTC",
@@ -57,14 +58,23 @@ type Named = RequiredArgs<"topic" | "name">;
 export function setSchedule(
   { flags, args: { topic, name }, ...output }: Invocation<FlagValues<typeof setFlags>, Named>,
 ): Promise<number> {
-  const { cron, zone, value, key, priority, missed } = flags;
+  const { cron, every: everyMs, zone, value, key, priority, missed } = flags;
   const headers = flags.header.map(parseHeader);
   return withQueueClient(flags, topic, async (client) => {
-    const options = { cron, zone, value, key, headers, priority, missed };
+    const options = {
+      cron,
+      everyMs,
+      zone,
+      value,
+      key,
+      headers,
+      priority,
+      missed,
+    } as ScheduleOptions;
     const schedule = await client.schedules(topic).set(name, options);
     const target = await labelOf(client, topic);
     await printResult(output, scheduleObject(schedule), [
-      `schedule ${name} of ${target} is set; its next tick is ${timeText(schedule.nextAtMs)}`,
+      `schedule ${name} of ${target} is set; ${nextText(schedule)}`,
       ...problemLines(schedule),
     ]);
     const { warning } = schedule;
@@ -78,8 +88,9 @@ export function listSchedules(
 ): Promise<number> {
   return withQueueClient(flags, topic, async (client) => {
     const schedules = await client.schedules(topic).list();
-    const rows = schedules.map(({ name, cron, zone, lastAtMs, nextAtMs }) => {
-      return [name, cron, zone, timeText(lastAtMs), timeText(nextAtMs)];
+    const rows = schedules.map(({ name, cron, everyMs, zone, lastAtMs, nextAtMs, isPaused }) => {
+      const times = everyMs === null ? cron : `every ${formatDuration(everyMs)}`;
+      return [name, times, zone, timeText(lastAtMs), isPaused ? "paused" : timeText(nextAtMs)];
     });
     const lines = schedules.length === 0 ? [`${await labelOf(client, topic)} has no schedules`] : [
       ...tableLines(["NAME", "CRON", "ZONE", "LAST", "NEXT"], rows),
@@ -96,12 +107,12 @@ export function showSchedule(
   return withQueueClient(flags, topic, async (client) => {
     const schedule = await client.schedules(topic).get(name);
     if (schedule === null) throw noSuchSchedule("show", topic, name);
-    const { cron, zone, key, value, headers, priority, missed, partition } = schedule;
+    const { cron, everyMs, zone, key, value, headers, priority, missed, partition } = schedule;
     const lines = [
       `schedule ${name} of ${await labelOf(client, topic)}, partition ${partition}`,
-      `cron: ${cron} (${zone})`,
+      everyMs === null ? `cron: ${cron} (${zone})` : `every: ${formatDuration(everyMs)}`,
       `last tick: ${timeText(schedule.lastAtMs)}`,
-      `next tick: ${timeText(schedule.nextAtMs)}`,
+      `next tick: ${schedule.isPaused ? "paused" : timeText(schedule.nextAtMs)}`,
       `missed ticks: ${missed}`,
       `priority: ${priority}`,
       ...key === null ? [] : [`key: ${displayText(key)}`],
@@ -124,6 +135,22 @@ export function runSchedule(
   });
 }
 
+export const pauseSchedule = changingState("pause");
+export const resumeSchedule = changingState("resume");
+
+function changingState(verb: "pause" | "resume") {
+  return (
+    { flags, args: { topic, name }, ...output }: Invocation<QueueFlags, Named>,
+  ): Promise<number> =>
+    withQueueClient(flags, topic, async (client) => {
+      const schedule = await client.schedules(topic)[verb](name);
+      const state = schedule.isPaused ? "is paused" : `is running; ${nextText(schedule)}`;
+      const line = `schedule ${name} of ${await labelOf(client, topic)} ${state}`;
+      await printResult(output, scheduleObject(schedule), line);
+      return exitStatus.done;
+    });
+}
+
 export function deleteSchedule(
   { flags, args: { topic, name }, ...output }: Invocation<QueueFlags, Named>,
 ): Promise<number> {
@@ -137,6 +164,10 @@ export function deleteSchedule(
 
 async function labelOf(client: Client, topic: string): Promise<string> {
   return `${await lookUpQueueKind(client, topic) === "queue" ? "queue" : "topic"} ${topic}`;
+}
+
+function nextText({ isPaused, nextAtMs }: Schedule): string {
+  return isPaused ? "it is paused" : `its next tick is ${timeText(nextAtMs)}`;
 }
 
 function timeText(timeMs: number | null): string {

@@ -5,7 +5,7 @@ import type { RecordHeader } from "../../protocol/batch/batch_writer.ts";
 import type { BytesOrText, OutgoingHeader } from "../producer/outgoing.ts";
 
 /**
- * The definition of a schedule. Only `cron` is required. The whole definition may be at most 4 KiB
+ * The definition of a schedule with a cron expression. Only `cron` is required. The whole definition may be at most 4 KiB
  * in size.
  */
 export interface ScheduleOptions {
@@ -28,21 +28,34 @@ export interface ScheduleOptions {
   /** The priority of each job. Defaults to `normal`. */
   readonly priority?: "high" | "normal" | "low" | undefined;
   /**
-   * Which missed ticks are sent after an outage. A tick is a time that matches the cron expression.
+   * Which missed ticks are sent after an outage.
    * With `latest`, the default, only the last missed tick is sent. With `all`, up to the last 1,000
    * are sent.
    */
   readonly missed?: "latest" | "all" | undefined;
 }
 
-/** A stored schedule. A tick is a time that matches its cron expression. */
+/** The definition of a schedule that has an interval instead of a cron expression. */
+export interface IntervalOptions extends Omit<ScheduleOptions, "cron" | "zone"> {
+  /**
+   * The interval in milliseconds, from a second to 366 days. The ticks are its multiples since the
+   * Unix epoch, so an interval of an hour ticks at the start of each hour in UTC.
+   */
+  readonly everyMs: number;
+}
+
+/** A stored schedule. A tick is a time that matches its cron expression or its interval. */
 export interface Schedule {
   /** The topic that receives the jobs. */
   readonly topic: string;
   /** The name, which is unique within the topic. */
   readonly name: string;
-  /** The cron expression. */
+  /** The cron expression, which is empty if the schedule has an interval. */
   readonly cron: string;
+  /** The interval in milliseconds, or null if the schedule has a cron expression. */
+  readonly everyMs: number | null;
+  /** Whether the schedule is paused. It then has no `nextAtMs`. */
+  readonly isPaused: boolean;
   /** The time zone of the cron expression. */
   readonly zone: string;
   /** The key of each job, or null if they have none. */
@@ -77,9 +90,9 @@ export interface ScheduleRun {
 export interface Schedules {
   /**
    * Creates or changes a schedule. Setting the same definition again has no effect, so an
-   * application can set its schedules whenever it starts.
+   * application can set its schedules whenever it starts. A paused schedule stays paused.
    */
-  set(name: string, options: ScheduleOptions): Promise<Schedule>;
+  set(name: string, options: ScheduleOptions | IntervalOptions): Promise<Schedule>;
   /** Returns a schedule, or null if there is none of that name. */
   get(name: string): Promise<Schedule | null>;
   /** Returns all schedules of the topic, sorted by name. */
@@ -91,6 +104,10 @@ export interface Schedules {
   runNow(name: string): Promise<ScheduleRun>;
   /** Like the first form, which can be passed to `map`, but with a deadline or a signal. */
   runNow(name: string, options?: DeadlineOptions): Promise<ScheduleRun>;
+  /** Stops the ticks of a schedule until `resume`. Rejects with `no_such_schedule`. */
+  pause(name: string): Promise<Schedule>;
+  /** Continues with the first tick after now, and skips those of the pause. */
+  resume(name: string): Promise<Schedule>;
   /** Deletes a schedule, and returns whether it existed. */
   delete(name: string): Promise<boolean>;
 }

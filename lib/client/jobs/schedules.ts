@@ -1,14 +1,16 @@
 /** This module sends the requests about a topic's schedules to their coordinator. */
 
 import { TrilogError } from "../../base/errors.ts";
-import { isValidName, NAME_RULE } from "../../base/limits.ts";
 import { visible } from "../../base/text/visible.ts";
 import {
   deleteScheduleMethod,
+  isScheduleName,
   listSchedulesMethod,
   MAX_SCHEDULES,
   type Method,
+  pauseScheduleMethod,
   PRIORITIES,
+  SCHEDULE_NAME_RULE,
   type ScheduleDefinition,
   type ScheduleStatus,
   setScheduleMethod,
@@ -32,14 +34,28 @@ import { formatJobAddress } from "../../protocol/jobs/job_address.ts";
 import { identityOf } from "./job_ids.ts";
 import { headerList, jobValue } from "./job_message.ts";
 import { sendOneMessage } from "../producer/one_message.ts";
-import { choiceOption, nameOption, requireKnownOptions } from "../options.ts";
+import { choiceOption, integerOption, nameOption, requireKnownOptions } from "../options.ts";
 import { copyMessage, encodeMessage } from "../producer/outgoing.ts";
-import type { Schedule, ScheduleOptions, ScheduleRun, Schedules } from "./schedule_options.ts";
+import type {
+  IntervalOptions,
+  Schedule,
+  ScheduleOptions,
+  ScheduleRun,
+  Schedules,
+} from "./schedule_options.ts";
 
 const REQUEST_MS = 10_000;
 
-const OPTION_NAMES: readonly (keyof ScheduleOptions)[] = [
+/** The options of either kind of schedule, as a command or a request has them before they are checked. */
+type GivenOptions = {
+  readonly [Name in keyof (ScheduleOptions & IntervalOptions)]?:
+    | (ScheduleOptions & IntervalOptions)[Name]
+    | undefined;
+};
+
+export const SCHEDULE_OPTION_NAMES: readonly (keyof GivenOptions)[] = [
   "cron",
+  "everyMs",
   "zone",
   "value",
   "key",
@@ -59,10 +75,10 @@ export class TopicSchedules implements Schedules {
     private readonly deadlineMs: number = REQUEST_MS,
   ) {}
 
-  async set(name: string, options: ScheduleOptions): Promise<Schedule> {
+  async set(name: string, options: GivenOptions): Promise<Schedule> {
     const definition = definitionOf(validName(name), options);
     return this.scheduleOf(
-      await this.call(setScheduleMethod, { name, definition, isRestore: false }),
+      await this.call(setScheduleMethod, { name, definition, isRestore: false, isPaused: false }),
     );
   }
 
@@ -81,6 +97,20 @@ export class TopicSchedules implements Schedules {
       from = next;
     }
     return all;
+  }
+
+  pause(name: string): Promise<Schedule> {
+    return this.setPaused(name, true);
+  }
+
+  resume(name: string): Promise<Schedule> {
+    return this.setPaused(name, false);
+  }
+
+  private async setPaused(name: string, isPaused: boolean): Promise<Schedule> {
+    return this.scheduleOf(
+      await this.call(pauseScheduleMethod, { name: validName(name), isPaused }),
+    );
   }
 
   async delete(name: string): Promise<boolean> {
@@ -158,23 +188,32 @@ export class TopicSchedules implements Schedules {
 }
 
 function validName(name: string): string {
-  if (isValidName(name)) return name;
-  const message = `Cannot use schedule name ${visible(String(name))}: ${NAME_RULE}`;
+  if (isScheduleName(name)) return name;
+  const message = `Cannot use schedule name ${visible(String(name))}: ${SCHEDULE_NAME_RULE}`;
   throw new TrilogError("invalid_argument", message);
 }
 
-/** Validates the options. Only the coordinator checks the cron expression and the zone. */
-function definitionOf(name: string, options: ScheduleOptions): ScheduleDefinition {
-  requireKnownOptions(options, OPTION_NAMES);
+/** Validates the options. Only the coordinator checks the times and the zone. */
+function definitionOf(name: string, options: GivenOptions): ScheduleDefinition {
+  requireKnownOptions(options, SCHEDULE_OPTION_NAMES);
   const refusal = (reason: string) =>
     new TrilogError("invalid_argument", `Cannot set schedule ${name}: ${reason}`);
   const { cron, zone = "UTC", key = null, value = "", priority = "normal" } = options;
-  if (typeof cron !== "string") throw refusal('it needs a cron expression, such as "0 3 * * *"');
+  const everyMs = options.everyMs === undefined
+    ? null
+    : integerOption("everyMs", options.everyMs, 0);
+  if (everyMs === null && typeof cron !== "string") {
+    throw refusal('it needs a cron expression, such as "0 3 * * *", or an interval');
+  }
+  if (everyMs !== null && (cron !== undefined || zone !== "UTC")) {
+    throw refusal("an interval excludes a cron expression and a time zone. Remove one of them");
+  }
   if (typeof zone !== "string") throw refusal('its zone must be a name, such as "Europe/Berlin"');
   const headers = headerList(options.headers);
   const message = copyMessage(encodeMessage({ key, value: jobValue(value), headers }));
   const definition = {
-    cron,
+    cron: cron ?? "",
+    everyMs,
     zone,
     key: message.key,
     value: message.value!,

@@ -11,8 +11,9 @@ import { encodeJob } from "../jobs/enqueue.ts";
 import type { DeadlineOptions, EnqueueOptions } from "../jobs/enqueue_options.ts";
 import { parseJobAddress } from "../../protocol/jobs/job_address.ts";
 import type { AddedJob } from "../jobs/job_handle.ts";
-import { jsonOf, validated } from "../jobs/job_json.ts";
-import { TopicSchedules } from "../jobs/schedules.ts";
+import { inputOf, jsonOf, validated } from "../jobs/job_json.ts";
+import type { Schedule } from "../jobs/schedule_options.ts";
+import { SCHEDULE_OPTION_NAMES, TopicSchedules } from "../jobs/schedules.ts";
 import { requireKnownOptions } from "../options.ts";
 import { AddManyError, checkingRequests, type RowSending, sendInChunks } from "./queue_batches.ts";
 import { requireNoEventNamed } from "../events/declarations.ts";
@@ -35,7 +36,7 @@ export class Queue<
   Data = Stored<Input>,
   Result = Stored<Output>,
 > extends BaseQueue<Input, Output, Data, Result> {
-  /** The schedules that add jobs to this queue at the times of cron expressions. */
+  /** The schedules that add jobs to this queue at intervals or at the times of cron expressions. */
   readonly schedules: QueueSchedules<Input>;
 
   /** @internal */
@@ -48,23 +49,25 @@ export class Queue<
     requireNoEventNamed(client, name);
     recordDeclaration(client, name);
     const schedules = new TopicSchedules(limitedOf(client), name);
+    const typed = (one: Schedule) => ({
+      ...one,
+      data: inputOf(one.value, options) as Stored<Input> | undefined,
+    });
     this.schedules = {
       set: async (schedule, given) => {
         const { data, ...definition } = given;
-        requireKnownOptions(definition, [
-          "cron",
-          "zone",
-          "data",
-          "key",
-          "headers",
-          "priority",
-          "missed",
-        ]);
+        requireKnownOptions(
+          definition,
+          SCHEDULE_OPTION_NAMES.map((one) => one === "value" ? "data" : one),
+        );
         const value = await this.encode(data, `set schedule ${schedule} with this input`);
-        return await this.withQueue(() => schedules.set(schedule, { ...definition, value }));
+        return typed(await this.withQueue(() => schedules.set(schedule, { ...definition, value })));
       },
-      get: (schedule) => this.withQueue(() => schedules.get(schedule)),
-      list: () => this.withQueue(() => schedules.list()),
+      get: (schedule) =>
+        this.withQueue(() => schedules.get(schedule)).then((one) => one && typed(one)),
+      list: () => this.withQueue(() => schedules.list()).then((all) => all.map(typed)),
+      pause: (schedule) => this.withQueue(() => schedules.pause(schedule)),
+      resume: (schedule) => this.withQueue(() => schedules.resume(schedule)),
       runNow: async (schedule: string, options?: DeadlineOptions) => {
         const deadline = callDeadlineOf(client, "runNow", options);
         return await this.withQueue(() => schedules.runWithin(schedule, deadline), { deadline });

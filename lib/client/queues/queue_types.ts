@@ -3,7 +3,12 @@
 import type { EnqueueOptions } from "../jobs/enqueue_options.ts";
 import type { JobDetails, JobGroupOptions, JobPage } from "../jobs/job_types.ts";
 import type { QueueJob, Requeued } from "./queue_job.ts";
-import type { Schedule, ScheduleOptions, Schedules } from "../jobs/schedule_options.ts";
+import type {
+  IntervalOptions,
+  Schedule,
+  ScheduleOptions,
+  Schedules,
+} from "../jobs/schedule_options.ts";
 import type { StandardSchema } from "./standard_schema.ts";
 import type { Stored } from "../workflows/step_types.ts";
 import type { ValueOptions } from "../values/value_options.ts";
@@ -107,10 +112,34 @@ export type QueueScheduleOptions<Input> =
   & Omit<ScheduleOptions, "value">
   & (undefined extends Input ? { readonly data?: Input } : { readonly data: Input });
 
+/** The definition of a queue's schedule that has an interval. */
+export type QueueIntervalOptions<Input> =
+  & Omit<IntervalOptions, "value">
+  & (undefined extends Input ? { readonly data?: Input } : { readonly data: Input });
+
+/** A stored schedule of a queue. */
+export interface QueueSchedule<Input = unknown> extends Schedule {
+  /**
+   * The input of its jobs in its JSON form, which no validator has checked or converted. It is
+   * undefined if `value` is not JSON.
+   */
+  readonly data: Stored<Input> | undefined;
+}
+
 /** The schedules of a queue. */
 export interface QueueSchedules<Input> extends Omit<Schedules, "set"> {
-  /** Creates or changes a schedule whose jobs have the input `data`. Repeating it has no effect. */
-  set(name: string, options: QueueScheduleOptions<Input>): Promise<Schedule>;
+  /**
+   * Creates or changes a schedule whose jobs have the input `data`. Repeating it has no effect, and
+   * a paused schedule stays paused.
+   */
+  set(
+    name: string,
+    options: QueueScheduleOptions<Input> | QueueIntervalOptions<Input>,
+  ): Promise<QueueSchedule<Input>>;
+  /** Returns a schedule, or null if there is none of that name. */
+  get(name: string): Promise<QueueSchedule<Input> | null>;
+  /** Returns all schedules of the queue, sorted by name. */
+  list(): Promise<QueueSchedule<Input>[]>;
 }
 
 /** An unfinished job of a queue, with its input and its failed attempts. */

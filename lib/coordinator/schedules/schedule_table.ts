@@ -11,29 +11,40 @@ import { mixOf } from "../../base/encoding/mix.ts";
 import { pack, type Packable } from "../../base/encoding/msgpack.ts";
 import { responseCodec } from "../../partition/commands.ts";
 import { partitionRef } from "../../protocol/coordinators.ts";
-import { type ScheduleDefinition, scheduleDefinition } from "../../protocol/jobs/schedules.ts";
+import {
+  pausedFlag,
+  type ScheduleDefinition,
+  scheduleDefinition,
+  scheduleName,
+} from "../../protocol/jobs/schedules.ts";
 import type { CommandOf } from "../commands.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../base/server_limits.ts";
+import { type HasFeatureLevel, levelOf, TENANT_SCHEDULES_LEVEL } from "../../base/levels.ts";
 import { storedDate } from "../../base/time/time_kinds.ts";
 import { refusal } from "../../base/refusals/refusal.ts";
 
 /** The number of deletions whose retries are recognised. */
 const REMEMBERED_DELETIONS = 100;
 
+/** The limit on the schedules below {@link TENANT_SCHEDULES_LEVEL}. */
+const FORMER_MAX_SCHEDULES = 1_000;
+
 const storedSchedule = t.record({
-  name: t.name,
+  name: scheduleName,
   /** The partition that receives the messages. */
   target: partitionRef,
   definition: scheduleDefinition,
   /**
-   * The log index at which the schedule got its cron expression, zone and partition. Ticks that
-   * were computed for an earlier version are ignored.
+   * The log index at which the schedule got its times and its partition, or was paused or resumed.
+   * Ticks that were computed for an earlier version are ignored.
    */
   version: t.whole,
   /** The time from which `nextAtMs` was computed. */
   plannedAtMs: storedDate,
   nextAtMs: t.nullable(storedDate),
   lastAtMs: t.nullable(storedDate),
+  /** A paused schedule has no `nextAtMs`. */
+  isPaused: pausedFlag,
 });
 export type StoredSchedule = t.Decoded<typeof storedSchedule>;
 
@@ -55,6 +66,7 @@ const storedTable = t.record({
 
 export type ScheduleCommand =
   | CommandOf<"set_schedule">
+  | CommandOf<"pause_schedule">
   | CommandOf<"delete_schedule">
   | CommandOf<"advance_schedule">
   | CommandOf<"record_clock">;
@@ -64,6 +76,8 @@ export const scheduleResponse = responseCodec(t.flag);
 
 export class ScheduleTable {
   private readonly schedules = new Map<string, StoredSchedule>();
+  /** The keys of `schedules` in order, or null after a change. Each page of a list needs them. */
+  private sortedKeys: string[] | null = null;
   /** The request ids of the latest deletions, oldest first. */
   private deletions: readonly string[] = [];
   clock: ClockRecord = NO_CLOCK_RECORD;
@@ -84,17 +98,29 @@ export class ScheduleTable {
 
   /** Returns all schedules, sorted by topic and name. */
   list(): StoredSchedule[] {
-    return [...this.schedules.keys()].sort().map((key) => this.schedules.get(key)!);
+    return this.from("", "").toArray();
+  }
+
+  /** Yields the schedules in the order of {@link list}, beginning at a topic and a name. */
+  *from(topic: string, name: string): Generator<StoredSchedule, undefined> {
+    const keys = this.sortedKeys ??= [...this.schedules.keys()].sort();
+    const first = keyOf(topic, name);
+    for (const key of keys) if (key >= first) yield this.schedules.get(key)!;
   }
 
   /**
    * Applies the command at a log index. Returns whether it had an effect. Throws `storage_full` if
    * a new schedule would exceed the limit.
    */
-  apply(command: ScheduleCommand, index: number): boolean {
+  apply(command: ScheduleCommand, context: HasFeatureLevel & { readonly index: number }): boolean {
+    const hasTenants = levelOf(context) >= TENANT_SCHEDULES_LEVEL;
     switch (command.kind) {
-      case "set_schedule":
-        return this.set(command, index);
+      case "set_schedule": {
+        const max = Math.min(this.limits.schedules, hasTenants ? Infinity : FORMER_MAX_SCHEDULES);
+        return this.set(command, context.index, max);
+      }
+      case "pause_schedule":
+        return hasTenants && this.pause(command, context.index);
       case "delete_schedule":
         return this.delete(command);
       case "advance_schedule":
@@ -142,21 +168,34 @@ export class ScheduleTable {
     return table;
   }
 
-  private set(command: CommandOf<"set_schedule">, index: number): boolean {
+  private set(command: CommandOf<"set_schedule">, index: number, max: number): boolean {
     const { name, target, definition, plannedAtMs, nextAtMs } = command;
     const existing = this.get(target.topic, name);
-    if (existing === undefined && this.schedules.size >= this.limits.schedules) {
-      throw refusal("too_many_schedules", { name, max: this.limits.schedules });
+    if (existing === undefined && this.schedules.size >= max) {
+      throw refusal("too_many_schedules", { name, max });
     }
     if (this.schedules.size === 0) this.clock = { trustedMs: plannedAtMs, jumpedToMs: 0 };
+    const former = command.isSameTopic ? existing : undefined;
+    const isPaused = command.isPaused || (former?.isPaused ?? false);
     const keepsTicks = existing?.target.raftGroupId === target.raftGroupId &&
-      existing.definition.cron === definition.cron && existing.definition.zone === definition.zone;
-    const lastAtMs = command.isSameTopic ? existing?.lastAtMs ?? null : null;
+      existing.isPaused === isPaused &&
+      (["cron", "zone", "everyMs"] as const)
+        .every((field) => existing.definition[field] === definition[field]);
+    const lastAtMs = former?.lastAtMs ?? null;
+    const times = { plannedAtMs, nextAtMs: isPaused ? null : nextAtMs, lastAtMs, isPaused };
     this.put(detached(
       keepsTicks
         ? { ...existing, definition }
-        : { name, target, definition, version: index, plannedAtMs, nextAtMs, lastAtMs },
+        : { name, target, definition, version: index, ...times },
     ));
+    return true;
+  }
+
+  private pause(command: CommandOf<"pause_schedule">, index: number): boolean {
+    const { topic, name, version, isPaused, plannedAtMs, nextAtMs } = command;
+    const schedule = this.get(topic, name);
+    if (schedule?.version !== version) return false;
+    this.put({ ...schedule, version: index, isPaused, plannedAtMs, nextAtMs });
     return true;
   }
 
@@ -177,11 +216,14 @@ export class ScheduleTable {
   }
 
   private put(schedule: StoredSchedule): void {
-    this.schedules.set(keyOf(schedule.target.topic, schedule.name), schedule);
+    const key = keyOf(schedule.target.topic, schedule.name);
+    if (!this.schedules.has(key)) this.sortedKeys = null;
+    this.schedules.set(key, schedule);
   }
 
   private remove(key: string): void {
     this.schedules.delete(key);
+    this.sortedKeys = null;
     if (this.schedules.size === 0) this.clock = NO_CLOCK_RECORD;
   }
 }

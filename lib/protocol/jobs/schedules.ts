@@ -1,12 +1,14 @@
 /**
  * PURE. This module declares the methods of schedules. A schedule sends a message to its topic at
- * every tick, which is a time that matches its cron expression. The coordinator partition that the
- * topic's name hashes to stores the schedule and serves these methods.
+ * every tick, which is a time that matches its cron expression or is a multiple of its interval. The
+ * coordinator partition that the topic's name hashes to stores the schedule and serves these methods.
  */
 
 import { utf8 } from "../../base/encoding/bytes.ts";
 import * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { TENANT_SCHEDULES_LEVEL } from "../../base/levels.ts";
+import { isValidName } from "../../base/limits.ts";
 import { LATE_COPIES_LEVEL } from "../../base/stored_levels.ts";
 import { groupedNumber } from "../../base/text/units.ts";
 import { partitionRef } from "../coordinators.ts";
@@ -32,8 +34,36 @@ export const MAX_SCHEDULE_BYTES = 4 * 1024;
 /** The maximum number of headers of a schedule. */
 const MAX_SCHEDULE_HEADERS = 64;
 
+/** The bounds of an interval. */
+export const SCHEDULE_INTERVAL_MS = { min: 1_000, max: 366 * 86_400_000 } as const;
+
+export const SCHEDULE_NAME_RULE =
+  "a schedule's name has 1 to 249 letters, digits, dots, dashes, underscores, colons or at signs";
+
+export function isScheduleName(name: unknown): name is string {
+  return typeof name === "string" && isValidName(name.replace(/[:@]/g, "_"));
+}
+
+/** Below {@link TENANT_SCHEDULES_LEVEL}, a schedule is named like a topic. */
+export const scheduleName: t.Codec<string> = {
+  encode(name, level = Infinity, onOmitted) {
+    if (level < TENANT_SCHEDULES_LEVEL && !isValidName(name)) {
+      onOmitted?.("a name with : or @", TENANT_SCHEDULES_LEVEL);
+    }
+    return name;
+  },
+  decode: (packed, valueName, level = Infinity) =>
+    level >= TENANT_SCHEDULES_LEVEL && isScheduleName(packed)
+      ? packed
+      : t.name.decode(packed, valueName),
+};
+
+/** Whether a schedule is paused. That is no part of its definition, which a deployment replaces. */
+export const pausedFlag: t.Codec<boolean> = t.since(TENANT_SCHEDULES_LEVEL, t.flag, false);
+
 /** What a user specifies about a schedule. */
 export const scheduleDefinition = t.record({
+  /** It is empty if the schedule has an interval. */
   cron: t.text,
   /** The name of a time zone in the IANA database. */
   zone: t.text,
@@ -43,6 +73,7 @@ export const scheduleDefinition = t.record({
   priority: t.word(...PRIORITIES),
   /** Which of the ticks that passed during an outage are sent afterwards. */
   missed: t.word("latest", "all"),
+  everyMs: t.since(TENANT_SCHEDULES_LEVEL, t.nullable(t.whole), null),
 });
 export type ScheduleDefinition = t.Decoded<typeof scheduleDefinition>;
 
@@ -77,16 +108,17 @@ export function whyScheduleIsTooLarge(definition: ScheduleDefinition): string | 
 }
 
 const scheduleStatus = t.record({
-  name: t.name,
+  name: scheduleName,
   definition: scheduleDefinition,
   /** The partition that receives the messages. */
   partition: t.whole,
-  /** The next tick, or null if the cron expression matches no later time. */
+  /** The next tick, or null if the schedule is paused or its expression matches no later time. */
   nextAtMs: t.nullable(t.whole),
   /** The last tick that was sent, or null if there was none. */
   lastAtMs: t.nullable(t.whole),
   /** Why ticks are not being sent at the moment, or null if nothing prevents it. */
   problem: t.nullable(t.text),
+  isPaused: pausedFlag,
 });
 export type ScheduleStatus = t.Decoded<typeof scheduleStatus>;
 
@@ -98,15 +130,26 @@ export const setScheduleMethod = method(
   COORDINATOR_CHANGE,
   {
     ...topicFields,
-    name: t.name,
+    name: scheduleName,
     definition: scheduleDefinition,
     /**
      * Whether the schedule comes from a backup. It is then accepted even if its cron expression
      * matches no future time.
      */
     isRestore: t.flag,
+    /** Whether a backup has the schedule as paused. False resumes nothing. */
+    isPaused: pausedFlag,
   },
   scheduleStatus,
+);
+
+/** Pauses or resumes a schedule. It has no effect if the schedule is in that state already. */
+export const pauseScheduleMethod = method(
+  "groups.pause_schedule",
+  COORDINATOR_CHANGE,
+  { ...topicFields, name: scheduleName, isPaused: t.flag },
+  scheduleStatus,
+  { since: TENANT_SCHEDULES_LEVEL, act: "pause or resume a schedule" },
 );
 
 /** Returns one page of a topic's schedules, sorted by name. The read is linearizable. */
@@ -118,7 +161,7 @@ export const listSchedulesMethod = readMethod("groups.list_schedules", {
 }, {
   schedules: t.list(scheduleStatus),
   /** The first name of the next page, or null if this page is the last. */
-  next: t.nullable(t.name),
+  next: t.nullable(scheduleName),
 });
 
 /**
@@ -130,7 +173,12 @@ export const saveSchedulesMethod = readMethod(
   { ...partitionFields, afterTopic: t.label, afterName: t.label },
   {
     schedules: t.list(
-      t.record({ name: t.name, target: partitionRef, definition: scheduleDefinition }),
+      t.record({
+        name: scheduleName,
+        target: partitionRef,
+        definition: scheduleDefinition,
+        isPaused: pausedFlag,
+      }),
     ),
   },
 );
@@ -139,7 +187,7 @@ export const saveSchedulesMethod = readMethod(
 export const deleteScheduleMethod = method(
   "groups.delete_schedule",
   COORDINATOR_CHANGE,
-  { ...topicFields, name: t.name, requestId: t.token },
+  { ...topicFields, name: scheduleName, requestId: t.token },
   {
     existed: t.flag,
     /** Whether the late copies of this request get the same response, even if nothing was deleted. */

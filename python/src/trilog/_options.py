@@ -156,7 +156,7 @@ class AddOptions(SendOptions, total=False):
 
 _DURATIONS = {
     *("backoff", "longest_backoff", "timeout", "lease", "keep_results", "keep_dead"),
-    *("delay", "expires_in", "unique_for"),
+    *("delay", "expires_in", "unique_for", "every"),
 }
 
 

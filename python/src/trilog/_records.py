@@ -257,12 +257,12 @@ class KeyList:
 
 
 @dataclass(frozen=True)
-class Schedule:
+class Schedule(Generic[Input]):
     """A schedule. `message` is the JSON of its jobs, and `problem` says why it adds none."""
 
     #: The name, which is unique within the queue.
     name: str
-    #: The cron expression.
+    #: The cron expression, which is empty if the schedule has an interval.
     cron: str
     #: The time zone of the cron expression.
     zone: str
@@ -284,6 +284,12 @@ class Schedule:
     problem: str | None
     #: How other schedulers would read the cron expression differently, or None.
     warning: str | None
+    #: The interval, or None if the schedule has a cron expression.
+    every_seconds: float | None = None
+    #: Whether the schedule is paused. It then has no `next_at`.
+    paused: bool = False
+    #: The input of each job, as the queue's type. It is None if `message` does not have that type.
+    data: Input | None = None
 
 
 @dataclass(frozen=True)

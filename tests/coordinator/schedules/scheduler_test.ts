@@ -18,11 +18,15 @@ import { Cron } from "croner";
 import { Prng } from "../../../lib/base/prng.ts";
 import { CronTicks } from "../../../lib/coordinator/schedules/cron.ts";
 import { Scheduler } from "../../../lib/coordinator/schedules/scheduler.ts";
+import {
+  MAX_TICKS_IN_FLIGHT,
+  startDueTicks,
+} from "../../../lib/coordinator/schedules/tick_admission.ts";
 import { type CommandOf, produceResponse } from "../../../lib/partition/commands.ts";
 import { MAX_SCHEDULES, type ScheduleDefinition } from "../../../lib/protocol/mod.ts";
 import { VirtualClock } from "../../support/virtual_time.ts";
 import { Applier } from "../../partition/support.ts";
-import { HIGHEST_LEVEL } from "../../../lib/base/levels.ts";
+import { HIGHEST_LEVEL, SERVED_LEVEL } from "../../../lib/base/levels.ts";
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
@@ -65,7 +69,12 @@ class ScheduleWorld extends VirtualClock {
     };
     return this.leader = new Scheduler({
       ...{ clock: this, logger: silentLogger, machine: this.machine, coordinatorPartition: 0 },
-      ...{ term: 1, isOver: () => false, logTimeMs: () => this.wallMs() },
+      ...{
+        term: 1,
+        level: () => HIGHEST_LEVEL,
+        isOver: () => false,
+        logTimeMs: () => this.wallMs(),
+      },
       time: new ClusterTime(this),
       client: { partitionRequest },
       propose: async (command) => {
@@ -79,13 +88,21 @@ class ScheduleWorld extends VirtualClock {
   set(cron: string, more: Partial<ScheduleDefinition> = {}, name = "n", level = HIGHEST_LEVEL) {
     const definition = {
       ...{ cron, zone: "UTC", key: null, value: utf8("v"), headers: [] },
-      ...{ priority: "normal", missed: "latest" } as const,
+      ...{ priority: "normal", missed: "latest", everyMs: null } as const,
       ...more,
     };
     const plannedAtMs = this.wallMs();
     const nextAtMs = cron === "" ? null : new CronTicks(definition).after(plannedAtMs);
     const target = { topic: "t", partition: 0, raftGroupId: "p/1/0" };
-    const fields = { name, target, definition, plannedAtMs, nextAtMs, isSameTopic: true };
+    const fields = {
+      name,
+      target,
+      definition,
+      plannedAtMs,
+      nextAtMs,
+      isSameTopic: true,
+      isPaused: false,
+    };
     return this.apply(encodeCommand({ kind: "set_schedule", ...fields }, 1), level);
   }
 
@@ -93,7 +110,7 @@ class ScheduleWorld extends VirtualClock {
   async lead(minutes: number): Promise<void> {
     for (let step = 0; step < minutes * 2; step += 1) {
       await this.run(28_000);
-      this.leader.step();
+      startDueTicks([this.leader]);
       await this.run(2_000);
     }
   }
@@ -173,7 +190,7 @@ Deno.test("scheduler: a step sends 500 ticks of one expression, but only 100 exp
     await world.run(MINUTE_MS);
     const counts = [];
     for (let step = 0; step < 7; step += 1) {
-      world.leader.step();
+      startDueTicks([world.leader]);
       await world.run(100);
       counts.push(world.ticks.splice(0).length);
     }
@@ -184,12 +201,53 @@ Deno.test("scheduler: a step sends 500 ticks of one expression, but only 100 exp
   assertEquals(await ticksPerStep(distinct), [100, 100, 100, 100, 100, 100, 0]);
 });
 
+/** Returns a world in which this many schedules have been due for a minute. */
+async function worldWithDue(count: number): Promise<ScheduleWorld> {
+  const world = new ScheduleWorld();
+  for (let number = 0; number < count; number += 1) world.set("1 * * * *", {}, `n${number}`);
+  await world.run(2 * MINUTE_MS);
+  return world;
+}
+
+Deno.test("scheduler: the schedulers of a broker share one limit on the ticks in flight", async () => {
+  const worlds = [await worldWithDue(400), await worldWithDue(400)];
+  const leaders = worlds.map(({ leader }) => leader);
+  for (let step = 0; step < 3; step += 1) startDueTicks(leaders);
+  assertEquals(leaders[0].ticksInFlight + leaders[1].ticksInFlight, MAX_TICKS_IN_FLIGHT);
+  for (let step = 0; step < 2; step += 1) {
+    for (const world of worlds) await world.run(100);
+    startDueTicks(leaders);
+  }
+  assertEquals(worlds.map(({ ticks }) => ticks.length), [400, 400]);
+});
+
+Deno.test("scheduler: a partition that is down leaves the limit to the others", async () => {
+  const [broken, healthy] = [await worldWithDue(1_200), await worldWithDue(400)];
+  broken.isPartitionDown = true;
+  startDueTicks([broken.leader]);
+  await broken.run(10_000);
+  startDueTicks([broken.leader, healthy.leader]);
+  assertEquals([broken.leader.ticksInFlight, healthy.leader.ticksInFlight], [1, 400]);
+  const untried = broken.machine.schedules.get("t", "n1199")!;
+  assertEquals(broken.leader.problemOf(untried), "Cannot append: test");
+  broken.isPartitionDown = false;
+  await broken.lead(2);
+  assertEquals(broken.ticks.length, 1_200);
+});
+
+Deno.test("schedules: the previous level keeps its limit of 1,000", () => {
+  const world = new ScheduleWorld();
+  for (let at = 0; at < 1_000; at += 1) world.set("", {}, `n${at}`, SERVED_LEVEL);
+  assertMatch(String(world.set("", {}, "more", SERVED_LEVEL)), /storage_full/);
+  assertEquals(world.set("", {}, "more"), [0, true]);
+});
+
 Deno.test("scheduler: after an outage, the latest tick or the last 1,000 are sent", async () => {
   for (const missed of ["latest", "all"] as const) {
     const world = new ScheduleWorld();
     world.set("* * * * * *", { missed });
     await world.run(30 * MINUTE_MS);
-    world.newLeader().step();
+    startDueTicks([world.newLeader()]);
     await world.run(5_000);
     const count = missed === "all" ? 1_000 : 1;
     const seconds = world.ticks.map((minutes) => Math.round(minutes * 60));
@@ -213,7 +271,7 @@ Deno.test("scheduler: a tick in flight does not overwrite the next tick of a new
   const world = new ScheduleWorld();
   world.set("* * * * *");
   await world.run(MINUTE_MS);
-  world.leader.step();
+  startDueTicks([world.leader]);
   await world.until("the tick", () => world.ticks.length > 0);
   world.set("7 * * * *");
   await world.lead(10);
@@ -274,7 +332,7 @@ Deno.test("scheduler: ticks that a partition drops are not reported as sent", as
   assertEquals(world.leader.overdueMs(schedule), 15 * MINUTE_MS);
 });
 
-Deno.test("cron: expressions that other schedulers read differently get a warning", () => {
+Deno.test("cron: expressions that other schedulers read differently are recognised", () => {
   const warned = (cron: string) => cronWarning(cron)?.match(/Vixie|EventBridge/)?.[0] ?? null;
   for (const cron of ["0 0 */2 * 1", "0 0 1 * */2", "0 0 0 */2 * MON", " 0 0 0 */2 * 1 2030"]) {
     assertEquals(warned(cron), "Vixie", cron);

@@ -2,7 +2,12 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
-import type { ScheduleOptions } from "../../../lib/client/jobs/schedule_options.ts";
+import type {
+  IntervalOptions,
+  ScheduleOptions,
+} from "../../../lib/client/jobs/schedule_options.ts";
+import { callCoordinatorOf } from "../../../lib/client/connection/coordinators.ts";
+import { setScheduleMethod } from "../../../lib/protocol/mod.ts";
 import { World } from "../../support/backup_world.ts";
 import { coordinatorOf, deleteTopic, jobsIn, refusalOf } from "../../broker/job_ids/job_world.ts";
 
@@ -54,8 +59,13 @@ Deno.test("schedules: an unchanged one writes nothing, and invalid ones are refu
   const { store } = coordinatorOf(world, "reports")!.served.replica;
   const lastIndex = store.lastIndex();
   assertEquals(await world.settle(schedules.set("n", nightly)), first);
-  const refusal = (options: ScheduleOptions) => refusalOf(world, schedules.set("n", options));
+  const refusal = (options: ScheduleOptions | IntervalOptions) =>
+    refusalOf(world, schedules.set("n", options));
   assertMatch(await refusal({ cron: "0 0 31 2 *" }), /^invalid_argument: .*no time in the future/);
+  assertMatch(await refusal({ cron: "0 12 * * ? *" }), /ambiguous.*write \* instead of \?/);
+  assertMatch(await refusal({ cron: "0 0 */2 * 1" }), /ambiguous.*put \+ before the weekday/);
+  assertMatch(await refusal({ everyMs: 999 }), /from 1 second to 366 days/);
+  assertMatch(await refusal({ ...nightly, everyMs: 1_000 }), /an interval excludes/);
   assertMatch(await refusal({ cron: "daily" }), /^invalid_argument: Cannot use cron/);
   assertMatch(await refusal({ ...nightly, value: "v".repeat(4_096) }), /limit is 4,096/);
   assertMatch(await refusalOf(world, world.client.schedules("absent").list()), /^no_such_topic/);
@@ -115,6 +125,8 @@ Deno.test("schedules: a backup holds all of them, and they tick after the restor
   const set = (at: number) =>
     schedules.set(`n${at}`, { cron: "0 0 1 6 *", value: "v".repeat(4_000) });
   await world.settle(Promise.all(Array.from({ length: 120 }, (_, at) => set(at))));
+  await world.settle(schedules.set("a:b@c", { everyMs: 5_000 }));
+  await world.settle(schedules.pause("a:b@c"));
   const file = await world.backUp({ withData: false });
   const restored = await World.start(4);
   const { brokers } = restored.cluster.deployment;
@@ -125,9 +137,54 @@ Deno.test("schedules: a backup holds all of them, and they tick after the restor
   await restored.settle(restored.startRestore(file).done);
   const definitionsIn = async (one: World) =>
     (await one.settle(one.client.schedules("reports").list()))
-      .map(({ name, cron, value }) => `${name} ${cron} ${value.length}`);
+      .map((
+        { name, cron, everyMs, isPaused, value },
+      ) => [name, cron, everyMs, isPaused, value.length]);
   const definitions = await definitionsIn(restored);
-  assertEquals([definitions.length, definitions], [122, await definitionsIn(world)]);
+  assertEquals([definitions.length, definitions], [123, await definitionsIn(world)]);
   await restored.cluster.run(2_000);
   assertEquals((await jobsIn(restored, "reports"))[0].value, "restored");
+});
+
+Deno.test("schedules: a pause outlasts deployments and leaders, and its ticks are skipped", async () => {
+  const world = await World.start(5);
+  const { schedules } = world.client.queue<{ tenant: number }>("syncs");
+  const name = "tenant:7@eu";
+  const definition = { everyMs: 1_500, missed: "all", data: { tenant: 7 } } as const;
+  const ticks = async () =>
+    (await jobsIn(world, "syncs")).map(({ headers }) => Number(headers["trilog-tick"]));
+  const { nextAtMs } = await world.settle(schedules.set(name, definition));
+  await world.cluster.run(4_000);
+  assertEquals((await world.settle(schedules.pause(name))).nextAtMs, null);
+  await world.cluster.run(500);
+  const before = await ticks();
+  assert(before.length >= 2 && nextAtMs! % 1_500 === 0);
+  assertEquals(before, before.map((_, at) => nextAtMs! + at * 1_500));
+  for (const everyMs of [1_500, 1_000]) {
+    await world.settle(schedules.set(name, { ...definition, everyMs }));
+  }
+  const { machine } = coordinatorOf(world, "syncs")!;
+  machine.stop("kill");
+  machine.start();
+  await world.cluster.run(6_000);
+  const [{ isPaused, everyMs, data }] = await world.settle(schedules.list());
+  assertEquals([isPaused, everyMs, data, await ticks()], [true, 1_000, { tenant: 7 }, before]);
+  const resumed = await world.settle(schedules.resume(name));
+  assert(resumed.nextAtMs! > before.at(-1)! + 6_000);
+  await world.cluster.run(2_500);
+  const after = (await ticks()).slice(before.length);
+  assertEquals(after.slice(0, 2), [resumed.nextAtMs, resumed.nextAtMs! + 1_000]);
+  assertMatch(await refusalOf(world, schedules.pause("absent")), /^no_such_schedule/);
+});
+
+Deno.test("schedules: a stored ambiguous expression can be set again", async () => {
+  const world = await World.start(6);
+  await world.createTopic("reports");
+  const schedules = world.client.schedules("reports");
+  const cron = "0 12 * * ? *";
+  const definition = { ...await world.settle(schedules.set("n", { cron: "@daily" })), cron };
+  const request = { topic: "reports", name: "n", definition, isRestore: true, isPaused: false };
+  await world.settle(callCoordinatorOf(world.client, "reports", setScheduleMethod, request, 5_000));
+  const { warning } = await world.settle(schedules.set("n", { cron, value: "new" }));
+  assertMatch(warning!, /EventBridge/);
 });

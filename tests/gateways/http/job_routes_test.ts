@@ -129,12 +129,15 @@ Deno.test("a page of large jobs ends early, and the next pages have the others",
     assertEquals([second.jobs.length, second.next], [1, null]);
   }));
 
-Deno.test("a schedule runs now, once for each request id, and warns of its expression", () =>
+Deno.test("a schedule runs now, once for each request id, and an ambiguous one is refused", () =>
   RestWorld.run({}, async (world) => {
     const path = "/topics/mail/schedules/odd";
     assertEquals(await world.refusal(`POST ${path}/run`, {}), "404 no_such_schedule");
-    const { schedule } = await world.ok(`PUT ${path}`, { cron: "0 0 */2 7 1", text: "x" });
-    assertEquals(schedule.warning.includes("Vixie cron"), true);
+    assertEquals(
+      await world.refusal(`PUT ${path}`, { cron: "0 0 */2 7 1" }),
+      "400 invalid_argument",
+    );
+    await world.ok(`PUT ${path}`, { cron: "0 0 */2 7 +1", text: "x" });
     const run = (request_id?: string) => world.ok(`POST ${path}/run`, { request_id });
     const first = await run("a");
     assertEquals(await run("a"), first);
@@ -185,4 +188,22 @@ Deno.test("the responses of the other routes match their declarations", () =>
     for (const path of ["", "topics", "brokers", "managers", "health", "health/live"]) {
       await world.ok(`GET /${path}`);
     }
+  }));
+
+Deno.test("a schedule with an interval is paused and resumed", () =>
+  RestWorld.run({}, async (world) => {
+    const path = `/topics/mail/schedules/${encodeURIComponent("user:a@b")}`;
+    const stateAfter = async (request: string, body = {}) => {
+      const { schedule } = await world.ok(request, body);
+      return [schedule.name, schedule.every_seconds, schedule.paused, schedule.next_at === null];
+    };
+    assertEquals(await world.refusal(`POST ${path}/pause`, {}), "404 no_such_schedule");
+    assertEquals(await stateAfter(`PUT ${path}`, { every_seconds: 90 }), [
+      "user:a@b",
+      90,
+      false,
+      false,
+    ]);
+    assertEquals(await stateAfter(`POST ${path}/pause`), ["user:a@b", 90, true, true]);
+    assertEquals(await stateAfter(`POST ${path}/resume`), ["user:a@b", 90, false, false]);
   }));

@@ -191,7 +191,15 @@ async function manageSchedules(page: Page, api: RetryingClient): Promise<void> {
   await page.click(".job >> text=Edit");
   await page.fill("dialog [name=cron]", "0 0 */2 7 1");
   await page.click(CONFIRM);
-  await page.waitForSelector(".job .note.warning:has-text('Vixie cron')");
+  await page.waitForSelector("dialog >> text=Vixie cron");
+  await page.fill("dialog [name=cron]", "");
+  await page.fill("dialog [name=every]", "86400");
+  await page.click(CONFIRM);
+  await page.waitForSelector(".job .tag:has-text('every 86400 s')");
+  await page.click(".job button:has-text('Pause')");
+  await page.waitForSelector(".job .tag:has-text('paused')");
+  await page.click(".job button:has-text('Resume')");
+  await page.waitForSelector(".job button:has-text('Pause')");
   await page.click(".job >> text=Delete");
   await page.click(CONFIRM);
   await page.waitForSelector("text=has no schedules");

@@ -175,6 +175,8 @@ export function scheduleFields(schedule: Schedule): ValueOf<typeof scheduleSchem
     name,
     topic,
     cron,
+    every_seconds: schedule.everyMs === null ? null : schedule.everyMs / 1_000,
+    paused: schedule.isPaused,
     zone,
     headers: {},
     ...contentFields(schedule),

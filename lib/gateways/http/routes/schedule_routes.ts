@@ -9,6 +9,7 @@ import type { ApiClient, Exchange, Handlers } from "../exchange.ts";
 import { RequestHash } from "./identities.ts";
 import { scheduleFields } from "./job_fields.ts";
 import { failure, success } from "../message.ts";
+import { optionalMs } from "../schema/schema.ts";
 import { bodyOf } from "./message_routes.ts";
 
 export function scheduleHandlers(client: ApiClient): Handlers<typeof SCHEDULE_ROUTES> {
@@ -26,9 +27,16 @@ export function scheduleHandlers(client: ApiClient): Handlers<typeof SCHEDULE_RO
     },
     async "PUT /topics/{topic}/schedules/{name}"(exchange, input) {
       const { topic, name, cron, zone, key, headers, priority, missed } = input;
-      const options = { cron, zone, value: bodyOf(input), key, headers, priority, missed };
+      const everyMs = optionalMs(input.every_seconds);
+      const options = { cron, everyMs, zone, value: bodyOf(input), key, headers, priority, missed };
       const schedule = await schedulesOf(exchange, topic).set(name, options);
       return success({ schedule: scheduleFields(schedule) });
+    },
+    async "POST /topics/{topic}/schedules/{name}/pause"(exchange, { topic, name }) {
+      return success({ schedule: scheduleFields(await schedulesOf(exchange, topic).pause(name)) });
+    },
+    async "POST /topics/{topic}/schedules/{name}/resume"(exchange, { topic, name }) {
+      return success({ schedule: scheduleFields(await schedulesOf(exchange, topic).resume(name)) });
     },
     async "POST /topics/{topic}/schedules/{name}/run"(exchange, { topic, name, request_id }) {
       const requestId = request_id ?? client.newRequestId();

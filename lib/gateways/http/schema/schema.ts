@@ -90,7 +90,7 @@ export function matching(pattern: RegExp, expected: string): Schema<string> {
   return simple({ type: "string", pattern: pattern.source }, expected, isValid);
 }
 
-/** The name of a topic, a group or a schedule. The pattern excludes `.` and `..`. */
+/** The name of a topic or a group. The pattern excludes `.` and `..`. */
 export const name: Schema<string> = simple(
   {
     type: "string",

@@ -201,6 +201,8 @@ const jobRows: readonly Row[] = [
   row(PRODUCE, "GET /topics/{topic}/schedules"),
   row(PRODUCE, "GET /topics/{topic}/schedules/{name}", schedule),
   row(PRODUCE, "PUT /topics/{topic}/schedules/{name}", { ...schedule, cron: "0 0 1 1 *" }),
+  row(PRODUCE, "POST /topics/{topic}/schedules/{name}/pause", schedule),
+  row(PRODUCE, "POST /topics/{topic}/schedules/{name}/resume", schedule),
   row(PRODUCE, "POST /topics/{topic}/schedules/{name}/run", schedule),
   row(PRODUCE, "DELETE /topics/{topic}/schedules/{name}", schedule),
 ];

@@ -520,7 +520,14 @@ const schedule = ({ cluster }: UserSession) => {
     ...{ cron: "@yearly", zone: "UTC", key: null, value: batch, headers: [] },
     ...{ priority: "normal", missed: "latest" } as const,
   };
-  const fields = { name: "yearly", definition, isRestore: false, from: "", limit: 1 };
+  const fields = {
+    name: "yearly",
+    definition,
+    isRestore: false,
+    isPaused: false,
+    from: "",
+    limit: 1,
+  };
   return { ...cluster.coordinatorOf(topic), topic, ...fields };
 };
 
@@ -546,6 +553,7 @@ const jobIdAndScheduleRows: readonly Row[] = [
   internal(protocol.childStatesMethod.name),
   internal(protocol.highWatermarkMethod.name),
   row("produce orders", protocol.setScheduleMethod, schedule),
+  row("produce orders", protocol.pauseScheduleMethod, schedule),
   row("produce orders", protocol.listSchedulesMethod, schedule),
   row("produce orders", protocol.deleteScheduleMethod, schedule),
   row(CLUSTER, protocol.saveSchedulesMethod, { afterTopic: "", afterName: "" }),

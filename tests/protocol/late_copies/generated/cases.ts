@@ -284,6 +284,23 @@ const groupCases = [
     [protocol.deleteScheduleMethod],
     [`DELETE ${SCHEDULE}`],
   ),
+  cases(
+    {
+      prepare: all(createTopic, setSchedule),
+      reverse: send(`POST ${SCHEDULE}/resume`),
+      observe: schedule,
+    },
+    [protocol.pauseScheduleMethod, { isPaused: true }],
+    [`POST ${SCHEDULE}/pause`],
+  ),
+  cases(
+    {
+      prepare: all(createTopic, setSchedule, send(`POST ${SCHEDULE}/pause`)),
+      reverse: send(`POST ${SCHEDULE}/pause`),
+      observe: schedule,
+    },
+    [`POST ${SCHEDULE}/resume`],
+  ),
 ];
 
 const OPERATION = "POST /dashboard/operation?operation=";

@@ -1,4 +1,4 @@
-// This module lists the cron schedules of a queue's topics, and adds, changes and deletes them.
+// This module lists the schedules of a queue's topics, and adds, changes, pauses and deletes them.
 
 import { html, useState } from "../preact.js";
 import { callApi } from "../store.js";
@@ -58,6 +58,11 @@ export function Schedules({ queue: { group, topics }, actions }) {
       const { address } = await callApi(`${schedulePath(schedule)}/run`, {});
       return `Schedule ${schedule.name} added job ${address}.`;
     });
+  const toggle = (schedule) =>
+    actions.attempt(async () => {
+      await callApi(`${schedulePath(schedule)}/${schedule.paused ? "resume" : "pause"}`, {});
+      return `Schedule ${schedule.name} was ${schedule.paused ? "resumed" : "paused"}.`;
+    });
   const sharing =
     "A schedule belongs to its topic, so all subscriptions of that topic run its jobs.";
   return html`
@@ -79,7 +84,7 @@ export function Schedules({ queue: { group, topics }, actions }) {
           html`
             <${Schedule} key=${schedulePath(schedule)} schedule=${schedule} edit=${() =>
               edit(schedule)}
-              run=${() => run(schedule)}
+              run=${() => run(schedule)} toggle=${() => toggle(schedule)}
               remove=${() => actions.open(DeleteDialog, { schedule })} />
           `
         )
@@ -89,20 +94,23 @@ export function Schedules({ queue: { group, topics }, actions }) {
   `;
 }
 
-function Schedule({ schedule, edit, run, remove }) {
+function Schedule({ schedule, edit, run, toggle, remove }) {
   const { name, topic, cron, zone, next_at: next, last_at: last, problem, warning } = schedule;
+  const { every_seconds: every, paused } = schedule;
   const moment = (label, time) =>
     time !== null && [` · ${label} `, html`<${RelativeTime} time=${time} />`];
   return html`
     <li class="job">
       <div class="row">
-        <strong>${name}</strong><span class="tag mono">${cron}</span>
+        <strong>${name}</strong><span class="tag mono">${cron || `every ${every} s`}</span>
+        ${paused && html`<span class="tag">paused</span>`}
         <span class="small soft facts">${zone} · to ${topic}${moment("next", next)}${moment(
           "last",
           last,
         )}</span>
         <span class="row push job-actions">
           <button type="button" onClick=${run}>Run now</button>
+          <button type="button" onClick=${toggle}>${paused ? "Resume" : "Pause"}</button>
           ${isEditable(schedule) && html`<button type="button" onClick=${edit}>Edit</button>`}
           <button type="button" onClick=${remove}>Delete</button></span>
       </div>
@@ -131,8 +139,12 @@ function ScheduleDialog({ topics, schedule, perform, close }) {
     headers: Object.entries(schedule.headers ?? {}).filter(([name]) => name !== "trilog-priority")
       .map((header) => header.join(": ")).join("\n"),
   };
-  const save = async ({ topic, name, cron, zone, missed, ...values }) => {
-    const body = { cron, zone, missed, ...messageOf(values) };
+  const save = async ({ topic, name, cron, every, zone, missed, ...values }) => {
+    if (!cron === !every) {
+      throw new Error(`Cannot save schedule ${name}: give either a cron expression or an interval`);
+    }
+    const times = cron ? { cron, zone } : { every_seconds: Number(every) };
+    const body = { ...times, missed, ...messageOf(values) };
     if (schedule === null) await refuseExisting(topic, name);
     const { schedule: { warning } } = await callApi(schedulePath({ topic, name }), body, "PUT");
     return `Schedule ${name} was saved.${warning ? ` ${warning}.` : ""}`;
@@ -146,7 +158,10 @@ function ScheduleDialog({ topics, schedule, perform, close }) {
           readonly=${schedule !== null} /><//>
         <${TopicField} topics=${topics} value=${schedule?.topic} />
         <${Field} label="Cron" hint="(minute hour day month weekday)">
-          <input name="cron" class="mono" required placeholder="0 3 * * *" defaultValue=${cron} /><//>
+          <input name="cron" class="mono" placeholder="0 3 * * *" defaultValue=${cron} /><//>
+        <${Field} label="Or an interval" hint="(seconds)">
+          <input name="every" type="number" min="1" step="any"
+            defaultValue=${schedule?.every_seconds ?? ""} /><//>
         <${Field} label="Time zone"><input name="zone" required list="zones" defaultValue=${zone} />
           <datalist id="zones">${options(Intl.supportedValuesOf("timeZone"))}</datalist><//>
         <${MessageFields} ...${message} />
