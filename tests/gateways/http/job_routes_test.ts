@@ -137,7 +137,7 @@ Deno.test("a schedule runs now, once for each request id, and an ambiguous one i
       await world.refusal(`PUT ${path}`, { cron: "0 0 */2 7 1" }),
       "400 invalid_argument",
     );
-    await world.ok(`PUT ${path}`, { cron: "0 0 */2 7 +1", text: "x" });
+    const { schedule } = await world.ok(`PUT ${path}`, { cron: "0 0 */2 7 +1", text: "x" });
     const run = (request_id?: string) => world.ok(`POST ${path}/run`, { request_id });
     const first = await run("a");
     assertEquals(await run("a"), first);

@@ -34,10 +34,11 @@ export class RoutePath {
     }
     const actual = path.split("/");
     const parameters: [string, string][] = [];
-    // Valid names need no percent-encoding, so the value is not decoded. An escape is later refused as
-    // an invalid name.
+    // Clients escape only the colon and the at sign of a schedule's name. Any other escape is later
+    // refused as an invalid name.
     this.segments.forEach((part, at) => {
-      if (part.startsWith("{")) parameters.push([part.slice(1, -1), actual[at]]);
+      if (!part.startsWith("{")) return;
+      parameters.push([part.slice(1, -1), actual[at].replace(/%3a|%40/gi, decodeURIComponent)]);
     });
     return parameters;
   }
