@@ -221,6 +221,7 @@ export type {
   ScheduleRun,
   Schedules,
 } from "./jobs/schedule_options.ts";
+export type { SharedSlots } from "./workers/slot_pool.ts";
 export { type AddedJob, JobFailedError, type JobHandle } from "./jobs/job_handle.ts";
 export type {
   JobOutcome,

@@ -14,7 +14,8 @@ export const LIBRARIES: readonly Library[] = [
       "Connecting": "Client ClientOptions OpenTelemetryApi",
       "Queues":
         "Queue BaseQueue QueueOptions ValueOptions QueueSettings AddOptions JobToAdd AddManyError QueueJob " +
-        "QueueHandler QueueProcessOptions QueueSchedules QueueScheduleOptions " +
+        "QueueHandler QueueProcessOptions SharedSlots " +
+        "QueueSchedules QueueScheduleOptions " +
         "QueueIntervalOptions QueueSchedule StandardSchema " +
         "StandardSchemaResult StandardSchemaIssue Requeued QueueJobDetails QueueJobPage",
       "Events": "EventTopic EventOptions Subscription SubscriptionOptions",

@@ -13,7 +13,7 @@ import { groupedNumber as count } from "../../lib/base/text/units.ts";
 import { PAGE_BYTES } from "../../lib/consensus/storage/journal/journal_batch.ts";
 import * as buffers from "../../lib/consensus/storage/journal/write_buffers.ts";
 import { MAX_ID_BYTES } from "../../lib/client/jobs/job_message.ts";
-import { MAX_CONCURRENCY } from "../../lib/client/workers/job_processor.ts";
+import { MAX_CONCURRENCY } from "../../lib/client/workers/slot_pool.ts";
 import { MIN_LOCK_TTL_MS } from "../../lib/client/store/lock_options.ts";
 import { MAX_ID_LENGTH } from "../../lib/coordinator/transactions/transaction_service.ts";
 import { ID_EXPIRY_MS } from "../../lib/coordinator/transactions/machine.ts";

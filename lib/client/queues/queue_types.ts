@@ -9,6 +9,7 @@ import type {
   ScheduleOptions,
   Schedules,
 } from "../jobs/schedule_options.ts";
+import type { SharedSlots } from "../workers/slot_pool.ts";
 import type { StandardSchema } from "./standard_schema.ts";
 import type { Stored } from "../workflows/step_types.ts";
 import type { ValueOptions } from "../values/value_options.ts";
@@ -75,8 +76,13 @@ export type QueueHandler<Data, Output> = (
 
 /** The options of a queue's worker. */
 export interface QueueProcessOptions<Data = unknown> {
-  /** The number of jobs that this worker runs at a time, up to 10,000. Defaults to 1. */
+  /**
+   * The number of jobs that this worker runs at a time, up to 10,000. Defaults to 1, or with `slots`
+   * to as many as those allow.
+   */
   readonly concurrency?: number | undefined;
+  /** A limit from `client.slots` that this worker shares with others. They take turns at free slots. */
+  readonly slots?: SharedSlots | undefined;
   /** The maximum number of jobs to fetch before they can start. Defaults to 1,000. */
   readonly prefetch?: number | undefined;
   /**

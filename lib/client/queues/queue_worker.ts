@@ -32,6 +32,7 @@ import { WORKFLOW_VERSION } from "../workers/work_options.ts";
 
 const OPTION_NAMES = [
   "concurrency",
+  "slots",
   "prefetch",
   "name",
   "onError",

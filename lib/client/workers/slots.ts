@@ -4,7 +4,10 @@
  */
 
 /** Each of these runs keeps its job's record in memory. */
-const MAX_RUNS_WITHOUT_SLOT = 1_000;
+export const MAX_RUNS_WITHOUT_SLOT = 1_000;
+
+/** What a run needs in order to give up its slot. */
+export type RunSlots = Pick<Slots, "mayDetach" | "detach">;
 
 export class Slots {
   private readonly regaining: (() => void)[] = [];

@@ -11,6 +11,7 @@ import { UnreportedOutcomeError } from "./job_errors.ts";
 import { JobPrefetcher } from "./job_prefetcher.ts";
 import { integerOption } from "../options.ts";
 import { printWarning } from "../system_stderr.ts";
+import type { SlotTurns } from "./slot_turns.ts";
 import type { WorkAccess, WorkOptions } from "./work_options.ts";
 
 /**
@@ -37,9 +38,10 @@ export class Worker implements AsyncIterable<Job> {
     onConnected?: () => void,
     private readonly prepareAgain?: () => Promise<void>,
     onUnseenDeath?: (error: Error, job: Job) => void,
+    turns?: SlotTurns,
   ) {
     this.newPrefetcher = () =>
-      new JobPrefetcher(pinnedOf(access), topics, options, onConnected, onUnseenDeath);
+      new JobPrefetcher(pinnedOf(access), topics, options, onConnected, onUnseenDeath, turns);
     this.prefetcher = this.newPrefetcher();
     this.warn = access.warn ?? printWarning;
   }
