@@ -24,7 +24,7 @@ from ._dictionaries import (
     TimelineStepDict,
     WorkerDict,
 )
-from ._errors import PermanentError, Release, Retry, StepError, Suspended, TrilogError
+from ._errors import ChildError, PermanentError, Release, Retry, StepError, Suspended, TrilogError
 from ._event import (
     AsyncEvent,
     AsyncSubscription,
@@ -104,6 +104,7 @@ __all__ = [
     "AsyncSchedules",
     "AsyncSubscription",
     "Child",
+    "ChildError",
     "ChildOutcome",
     "Client",
     "Consumer",

@@ -32,6 +32,8 @@ class Terms(TypedDict):
     keeps_results: bool
     #: It is omitted unless the queue stores the log lines of its jobs.
     keeps_logs: NotRequired[bool]
+    #: Whether the cluster keeps a job with the cursor `trilog-sent` from older workers.
+    guards_library_entries: NotRequired[bool]
     timeout_seconds: NotRequired[float]
     lease_seconds: NotRequired[float]
     #: The monotonic time after which the supervisor releases a job that has not started.
@@ -135,8 +137,6 @@ class Attempt:
         self.hold: Hold | None = None
         self.slot_owner: SlotOwner | None = None
         self.on_abort: Callable[[], object] | None = None
-        #: Is called when the attempt ends without completing its job.
-        self.on_interrupted: Callable[[], object] | None = None
         self.trace: AttemptTrace | None = None
         self._lock = threading.Lock()
         self._aborted: threading.Event | None = None
@@ -189,8 +189,6 @@ class Attempt:
                 fields["awaits_repair"] = self._awaits_repair(cause)
         try:
             self.log.end()
-            if route != "done" and self.on_interrupted is not None:
-                self.on_interrupted()
             if self.trace is not None:
                 self.trace.end(route, cause, is_last=self.is_last)
         finally:

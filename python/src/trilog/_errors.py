@@ -47,12 +47,18 @@ class PermanentError(Exception):
 class StepError(PermanentError):
     """A step has raised a `PermanentError`, or has used up its retries.
 
-    It has the name and the message of the original, but not its class or its other attributes, so
-    that it is equal in every run. If the handler does not catch it, the job is dead.
+    It has the name, the message and the code of the original, but not its class or its other
+    attributes, so that it is equal in every run. If the handler does not catch it, the job is dead.
     """
 
     def __init__(
-        self, step: str, name: str, message: str, *, may_have_succeeded: bool = False
+        self,
+        step: str,
+        name: str,
+        message: str,
+        *,
+        code: str | float | None = None,
+        may_have_succeeded: bool = False,
     ) -> None:
         super().__init__(message)
         #: The name of the step.
@@ -61,6 +67,8 @@ class StepError(PermanentError):
         self.name = name
         #: The first 1,024 characters of the original's message.
         self.message = message
+        #: The original's `code`, if that is a number or a string of up to 64 characters.
+        self.code = code
         #: Whether an earlier try may have had its effect, because a crash, a timeout or a stopping
         #: worker has cut it off. In a job with a version, any error but a `PermanentError` counts
         #: too. Ask the other system before you compensate.
@@ -68,6 +76,14 @@ class StepError(PermanentError):
 
     def __reduce__(self) -> tuple[Any, ...]:
         return Exception.__new__, (type(self), *self.args), self.__dict__
+
+
+class ChildError(PermanentError):
+    """A handler has gone on without reading the `state` or `error` of any child that is not done.
+
+    The job is dead, even if its handler catches this error. Retry the job once its code checks the
+    outcomes of `job.children`.
+    """
 
 
 class Retry(Exception):

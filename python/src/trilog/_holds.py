@@ -9,11 +9,14 @@ from ._options import Fields
 HOLD_SECONDS = 60
 #: The names of the library's own waits begin with this text.
 _OWN_WAITS = "trilog-wake "
+#: So do those of its steps that hold the results for which a wait for children had no room.
+RESULTS_STEP_PREFIX = "trilog-results "
 
 
 def is_entry_of_handler(entry: Fields) -> bool:
     is_own_wait = entry["kind"] == "signal" and entry["name"].startswith(_OWN_WAITS)
-    return entry["kind"] != "cursor" and not is_own_wait
+    is_own_step = entry["kind"] == "step" and entry["name"].startswith(RESULTS_STEP_PREFIX)
+    return entry["kind"] != "cursor" and not is_own_wait and not is_own_step
 
 
 class Hold(NamedTuple):
@@ -42,12 +45,13 @@ class RecordMatch:
         entries = [one for one in job.get("steps", ()) if is_entry_of_handler(one)]
         self._failed = {one["name"] for one in entries if one.get("error")}
         kinds = {one["name"]: one["kind"] for one in entries} | self.open_waits
-        newest = next(reversed(kinds), None)
+        #: The name of the last step or wait that earlier runs have begun.
+        self.newest: str | None = next(reversed(kinds), None)
         #: The kinds of the required entries that the handler has neither called nor waived.
         self.required = {
             name: kind
             for name, kind in kinds.items()
-            if self.version or kind != "step" or name in self._failed or name == newest
+            if self.version or kind != "step" or name in self._failed or name == self.newest
         }
         #: The same entries if the job has a version, because only then does its death need them.
         self.uncalled = self.required if self.version else {}

@@ -29,15 +29,15 @@ from ._records import (
 )
 from ._requests import Operation, T
 from ._steps import uncalled_steps, waits
-from ._steps.advice import Advice
+from ._steps.failed_children import FailedChildren
 from ._steps.lazy_steps import LazySteps
 from ._steps.messages import SENT_HEADER
 from ._steps.names import Ended
+from ._steps.omitted_results import OmittedResults
 from ._steps.step_timeout import run_within
 from ._steps.steps import Steps
 from ._steps.task_order import TaskOrder, has_ready_work
 from ._steps.thread_order import ThreadOrder
-from ._steps.unawaited_calls import UnawaitedCalls
 from ._steps.wait_calls import RESTART, WaitCalls
 from ._stop_failures import await_signals, await_signals_async
 from ._transport import Transport
@@ -161,7 +161,9 @@ class BaseJob(Generic[Input]):
         return self._steps.waive(name)
 
     def send(self, topic: Destination[Sent], value: Sent, **options: Unpack[SendOptions]) -> None:
-        """Sends a message exactly once: with the enclosing step, or else when the job is done.
+        """Sends a message exactly once: with the enclosing step or its next save.
+
+        Outside steps, the message leaves before the next wait, or when the job is done.
 
         For a queue or an event, it encodes, validates and creates what `add` or `publish` would.
         To the name of a topic, text and bytes are sent unchanged, and other values as JSON. Inside
@@ -184,10 +186,12 @@ class BaseJob(Generic[Input]):
         return WaitCalls(self._attempt, self._steps)
 
     def _outcomes_of(self, wait: waits.Wait, answer: list[Fields]) -> list[ChildOutcome[Any]]:
-        if any(child.get("omitted") for child in answer):
-            Advice(self._attempt).omitted_outcomes(wait.name)
-        with self._steps.retrying_errors():
-            return waits.outcomes_of(wait, answer)
+        steps = self._steps
+        with steps.retrying_errors():
+            outcomes = waits.outcomes_of(wait, answer)
+        if not steps.has_passed(wait.name):
+            steps.failed_children = FailedChildren(wait.name, outcomes)
+        return outcomes
 
 
 class Job(BaseJob[Input]):
@@ -325,8 +329,8 @@ class Job(BaseJob[Input]):
     def save(self, name: str, value: object, *, messages: Iterable[NewMessage] = ()) -> None:
         """Stores a cursor, which is a JSON value that the job can overwrite.
 
-        `messages` are sent exactly once, if this value is stored. Of concurrent saves, the one that
-        was called last counts.
+        `messages` are sent exactly once, if this value is stored. So are those that the step has
+        sent since it first read the cursor. Of concurrent saves, the one called last counts.
 
         A handler may use cursors only inside a step. A save raises `Suspended` once the worker is
         stopping or the job is being cancelled.
@@ -385,9 +389,16 @@ class Job(BaseJob[Input]):
         Those that have not ended after `timeout` are cancelled. With `repairable`, a dead child has
         not ended, so that retrying it continues this job. That holds by default, unless the child
         has raised a `PermanentError` or an exception that its queue's `retry_for` excludes.
+
+        If a child is not done, read its `state` or `error` before you go on, or this job is dead
+        with a `ChildError`.
         """
         wait = waits.children(name, children, timeout, repairable)
-        return self._outcomes_of(wait, self._wait(wait))
+        answer = self._wait(wait)
+        omitted = OmittedResults(self._attempt, self._steps, name, answer)
+        while omitted.missing:
+            omitted.add(Job.step(self, omitted.step_name, lambda _: self._run(omitted.read())))
+        return self._outcomes_of(wait, answer)
 
     def restart(self, state: Input) -> NoReturn:
         """Begins the same job again, with `state` as its data and no steps.
@@ -440,6 +451,7 @@ class Job(BaseJob[Input]):
             if steps.is_fatal_mismatch(error):
                 self._hold(steps.is_holding_calls)
             with self._order.idle(steps.end_handler(error), is_behind=steps.is_behind):
+                error = steps.overlooked_failure() if error is None else error
                 if steps.has_failures:
                     self._run(steps.store_last_failures(error))
                 steps.end_run(error)
@@ -462,7 +474,6 @@ class AsyncJob(BaseJob[Input]):
     def __init__(self, transport: AsyncTransport, attempt: Attempt, data: Input) -> None:
         super().__init__(attempt, data)
         self._run = transport.run
-        self._unawaited = UnawaitedCalls(attempt)
         self._handler_task = asyncio.current_task()
         if (steps := self._lazy_steps.created) is not None:
             steps.uncalled.on_called = self._order.wake
@@ -564,6 +575,8 @@ class AsyncJob(BaseJob[Input]):
         with steps.trying(name) as workflow:
             await self._await_stored_calls()
             async with self._order.running():
+                if self._order.is_parallel:
+                    steps.branches.watch(name)
                 with workflow.catching(name, retries) as begin:
                     if steps.has_failures:
                         await self._order.write(lambda: self._run(steps.store_failures()))
@@ -648,11 +661,15 @@ class AsyncJob(BaseJob[Input]):
     ) -> list[ChildOutcome[T]]:
         """See `Job.children`."""
         wait = waits.children(name, children, timeout, repairable)
-        return self._outcomes_of(wait, await self._wait(wait))
+        answer = await self._wait(wait)
+        omitted = OmittedResults(self._attempt, self._steps, name, answer)
+        while omitted.missing:
+            step = AsyncJob.step(self, omitted.step_name, lambda _: self._run(omitted.read()))
+            omitted.add(await step)
+        return self._outcomes_of(wait, answer)
 
     async def restart(self, state: Input) -> NoReturn:
         """See `Job.restart`."""
-        self._unawaited.warn()
         await self._send_when_idle(RESTART, self._waits.restart(self._waits.claim_restart(state)))
         raise AssertionError("a restart has returned")
 
@@ -722,7 +739,6 @@ class AsyncJob(BaseJob[Input]):
             # A task that the handler has just created may not have called its step yet.
             if self._attempt.end_reason is None and has_ready_work(asyncio.get_running_loop()):
                 await asyncio.sleep(0)
-            self._unawaited.warn()
             if lazy.end_if_unused():
                 return result
             await self._await_stored_calls()
@@ -735,6 +751,7 @@ class AsyncJob(BaseJob[Input]):
             if steps.is_fatal_mismatch(error):
                 await self._hold(steps.is_holding_calls)
             async with self._order.idle(steps.end_handler(error), is_behind=steps.is_behind):
+                error = steps.overlooked_failure() if error is None else error
                 if steps.has_failures:
                     await self._run(steps.store_last_failures(error))
                 steps.end_run(error)

@@ -127,7 +127,10 @@ class MemoryJob(LocalReporter):
         if self.record.interrupted_after is not None:
             job["interrupted_after"] = self.record.interrupted_after
         attempt = self._running = _Attempt(
-            self, _QUEUE, job, {"retries": _RETRIES, "keeps_logs": True}
+            self,
+            _QUEUE,
+            job,
+            {"retries": _RETRIES, "keeps_logs": True, "guards_library_entries": True},
         )
         attempt.reported = self._form.future()
         task = self._form.spawn(lambda: self._handle(attempt), keeps_context=False)

@@ -23,7 +23,7 @@ from .interpreter import Interpreter
 from .virtual_tasks import VirtualTasks
 from .virtual_threads import VirtualThreads
 
-_TERMS = {"retries": 2, "keeps_results": True, "keeps_logs": True}
+_TERMS = {"retries": 2, "keeps_results": True, "keeps_logs": True, "guards_library_entries": True}
 _TIMEOUT_SECONDS = 3_600
 _CLIENT = trilog.Client()
 _events = []

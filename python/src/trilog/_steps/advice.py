@@ -26,14 +26,6 @@ class Advice:
             "start one only if the job has undone its other steps"
         )
 
-    def omitted_outcomes(self, wait: str) -> None:
-        self.once(
-            "omitted outcomes",
-            f"has received outcomes without their results or errors in {wait!r} (omitted is True), "
-            "because the results of all its children share less than 512 KiB. Return smaller "
-            "results, or call job.restart (continue-as-new) between the calls of job.children",
-        )
-
     def ignored_option(self, option: str, step: str) -> None:
         self.once(
             option,

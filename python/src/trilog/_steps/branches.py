@@ -15,7 +15,7 @@ def watch_branch() -> Callable[[], bool]:
     A task group cancels its other tasks after an error. `gather` lets them run on, and only the
     callbacks of a task show that nothing will read its result.
     """
-    task = _current_task()
+    task = current_task()
     return lambda: _is_abandoned(task)
 
 
@@ -24,7 +24,7 @@ def watch_races() -> Callable[[], bool]:
 
     A race removes its callbacks once it is decided, so they are read now.
     """
-    task = _current_task()
+    task = current_task()
     endings = list(_races_of(task))
 
     def has_lost() -> bool:
@@ -36,10 +36,10 @@ def watch_races() -> Callable[[], bool]:
 
 
 def is_in_race() -> bool:
-    return any(True for _ in _races_of(_current_task()))
+    return any(True for _ in _races_of(current_task()))
 
 
-def _current_task() -> asyncio.Task[Any] | None:
+def current_task() -> asyncio.Task[Any] | None:
     try:
         return asyncio.current_task()
     except RuntimeError:  # A blocking handler has no event loop.

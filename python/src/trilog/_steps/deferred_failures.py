@@ -8,6 +8,7 @@ from typing import Literal, NamedTuple
 
 from .._json import MAX_VALUE_BYTES
 from .._options import Fields
+from .failure_codes import FailureCodes, without_code
 
 CURSOR = "trilog-failures"
 
@@ -27,7 +28,8 @@ class DeferredFailure(NamedTuple):
 
 
 class DeferredFailures:
-    def __init__(self, cursor: object) -> None:
+    def __init__(self, cursor: object, codes: FailureCodes) -> None:
+        self.codes = codes
         rows = [DeferredFailure(*row[:5]) for row in cursor] if isinstance(cursor, list) else []
         self._by_step = {row.step: row for row in rows}
         self._is_changed = False
@@ -43,7 +45,8 @@ class DeferredFailures:
 
     def add(self, step: str, failure: Fields, finality: Finality) -> None:
         if (row := self.get(step)) is None or row.finality not in ("settled", finality):
-            self._by_step[step] = DeferredFailure(step, **failure, finality=finality)
+            self.codes.set(step, failure)
+            self._by_step[step] = DeferredFailure(step, **without_code(failure), finality=finality)
             self._is_changed = True
 
     def note_stored(self, step: str) -> None:

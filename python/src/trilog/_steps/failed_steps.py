@@ -1,6 +1,7 @@
 """Keeps the failed steps of a workflow's run until it raises their errors or needs a retry."""
 
 import threading
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from .._causes import members_of
@@ -8,6 +9,7 @@ from .._errors import Retry, StepError
 from .._options import Fields
 from .._verdicts import Verdict
 from .deferred_failures import DeferredFailures
+from .failure_codes import code_of
 
 #: A server stores twice as many units of UTF-16, so it never shortens these texts further.
 _MAX_NAME_CHARACTERS = 64
@@ -31,12 +33,14 @@ def failure_of(error: BaseException, *, may_have_succeeded: bool) -> Fields:
         "name": name[:_MAX_NAME_CHARACTERS],
         "message": text[:_MAX_MESSAGE_CHARACTERS].encode(errors="replace").decode(),
         "may_have_succeeded": may_have_succeeded,
+        **code_of(error),
     }
 
 
 def step_error_of(step: str, failure: Fields) -> StepError:
     name, message = failure["name"], failure["message"]
-    return StepError(step, name, message, may_have_succeeded=failure["may_have_succeeded"])
+    code, may_have_succeeded = failure.get("code"), failure["may_have_succeeded"]
+    return StepError(step, name, message, code=code, may_have_succeeded=may_have_succeeded)
 
 
 def failed_steps_in(raised: BaseException) -> list[str]:
@@ -205,11 +209,15 @@ class FailedSteps:
                 step.raised._awaits_repair = False
 
     @property
-    def to_repeat(self) -> FailedStep | None:
-        """The step for which an idle run ends: a requested retry, an error, or else a release."""
+    def pending(self) -> list[FailedStep]:
         with self._lock:
-            steps = [step for step in self._pending.values() if not step.is_final]
-        return min(steps, key=_rank_of, default=None)
+            return list(self._pending.values())
+
+    def to_repeat(self, is_needless: Callable[[str], bool] | None = None) -> FailedStep | None:
+        """The step for which an idle run ends: a requested retry, an error, or else a release."""
+        steps = [step for step in self.pending if not step.is_final]
+        needed = [step for step in steps if is_needless is None or not is_needless(step.name)]
+        return min(needed, key=_rank_of, default=None)
 
     def reveal_causes(self) -> None:
         """Gives the errors of a dead job their originals, since no later run has to equal this."""

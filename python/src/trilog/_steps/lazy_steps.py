@@ -15,7 +15,7 @@ class LazySteps:
         self._lock = threading.Lock()
         self._has_ended_unused = False
         #: They exist from the start, because the handler's tasks inherit its scope.
-        self.scopes = Scopes(attempt.job["address"])
+        self.scopes = Scopes()
         self.created: Steps | None = None
         is_typed = data is not None and attempt.queue.input is not None
         self._defaults = defaults = InputDefaults(attempt, data) if is_typed else None

@@ -1,9 +1,8 @@
-"""Decides to which step or attempt a message belongs, and warns about messages that are lost."""
+"""Decides to which step or attempt a message belongs, and so when it is sent."""
 
 import contextlib
-import functools
 import json
-import logging
+import math
 from collections.abc import Iterator, Mapping
 from contextvars import ContextVar, Token
 from typing import Literal
@@ -17,8 +16,6 @@ MAX_MESSAGES = 1_000
 MAX_MESSAGE_BYTES = 256 * 1024
 #: With the value `key`, it asks the server for an idempotency key that outlasts a restore.
 SENT_HEADER = "trilog-sent"
-
-log = logging.getLogger("trilog")
 
 
 def recipient_of(destination: object) -> Definition | None:
@@ -51,22 +48,17 @@ def encoded(
     return message, len(body)
 
 
-def warn_unless_json(queue: str, value: object) -> None:
+def require_json(queue: str, value: object) -> None:
+    """A job of a declared queue would die of any other value."""
     if isinstance(value, str | bytes) and value:
         try:
             json.loads(value)
         except ValueError, RecursionError:
-            _warn_once(queue)
-
-
-@functools.cache
-def _warn_once(queue: str) -> None:
-    log.warning(
-        "A job has sent queue %s a message that is not JSON, so the new job will fail "
-        "permanently. Pass the queue object to send instead of the queue's name, so that the "
-        "value is encoded as JSON",
-        queue,
-    )
+            reason = (
+                "its value is not JSON. Pass the queue object to send instead of the queue's name, "
+                "so that the value is encoded as JSON"
+            )
+            raise invalid(f"send a job to queue {queue}", reason) from None
 
 
 class MessageList:
@@ -74,6 +66,7 @@ class MessageList:
 
     def __init__(self) -> None:
         self.messages: list[Fields] = []
+        self._sizes: list[int] = []
         self._size = 0
 
     def add(self, message: Fields, size: int) -> None:
@@ -82,16 +75,32 @@ class MessageList:
             reason = f"{limit}. Send some in each of several steps or saves"
             raise TrilogError("message_too_large", f"Cannot send the messages of the job: {reason}")
         self.messages.append(message)
+        self._sizes.append(size)
         self._size += size
+
+    def add_all(self, other: MessageList) -> None:
+        for message, size in zip(other.messages, other._sizes, strict=True):
+            self.add(message, size)
+
+    def take(self, start: int) -> MessageList:
+        """Removes the messages from this position on, and returns them."""
+        taken = MessageList()
+        taken.messages, taken._sizes = self.messages[start:], self._sizes[start:]
+        end = start + len(taken.messages)
+        del self.messages[start:end], self._sizes[start:end]
+        taken._size = sum(taken._sizes)
+        self._size -= taken._size
+        return taken
 
 
 class Scope(MessageList):
     """The messages of one step, or of the attempt outside its steps."""
 
-    def __init__(self, owner: Scopes, step_name: str | None) -> None:
+    def __init__(self, owner: Scopes, step_name: str | None, outer: Scope | None = None) -> None:
         super().__init__()
         self.owner = owner
         self.step_name = step_name
+        self._outer = outer
         self.state: Literal["open", "returned", "raised"] = "open"
         #: The messages of `send_at_end`, by their parameters in the API.
         self.at_end: dict[str, MessageList] = {}
@@ -99,10 +108,28 @@ class Scope(MessageList):
         self.is_cut_off = False
         #: Whether a save has ended the step halfway, because the run is draining.
         self.has_yielded = False
-        #: The number of messages that were sent after the run had read or saved a cursor.
-        self.count_after_cursor = 0
-        #: The number of those that a save has followed, so that a later run may skip their code.
-        self.count_between_saves = 0
+        #: Whether it has had a message since the last `drop`, even one that a save has taken.
+        self.has_sent = False
+        #: For each cursor that its code has read, the number of messages before the first read.
+        self.reads: dict[str, int] = {}
+
+    def add(self, message: Fields, size: int) -> None:
+        super().add(message, size)
+        self.has_sent = True
+
+    def take(self, start: int) -> MessageList:
+        self.reads = {cursor: min(count, start) for cursor, count in self.reads.items()}
+        return super().take(start)
+
+    def drop(self) -> MessageList:
+        """Forgets its messages, because they have been sent or are about to be."""
+        self.has_sent = False
+        return self.take(0)
+
+    def position_after_read(self, cursor: str) -> float:
+        """Returns the position of the first message whose code a cursor lets a later run skip."""
+        outside = math.inf if self._outer is None else self._outer.position_after_read(cursor)
+        return self.reads.get(cursor, 0 if outside < math.inf else math.inf)
 
 
 #: The scope whose code is running. Steps run in parallel, so an attribute could not tell.
@@ -110,12 +137,10 @@ _context: ContextVar[Scope | None] = ContextVar("trilog_scope", default=None)
 
 
 class Scopes:
-    def __init__(self, job_address: str) -> None:
-        self._job_address = job_address
+    def __init__(self) -> None:
         self.attempt = Scope(self, None)
         #: The steps whose messages are neither stored nor discarded yet.
         self._unstored: list[Scope] = []
-        self.has_used_cursor = False
         self.has_handler_begun = False
         self._is_job_done = False
 
@@ -155,14 +180,13 @@ class Scopes:
     @contextlib.contextmanager
     def in_step(self, name: str) -> Iterator[Scope]:
         """Encloses the function of a step and the storing of its value."""
-        scope = Scope(self, name)
+        scope = Scope(self, name, self.caller)
         self._unstored.append(scope)
         token = _context.set(scope)
         try:
             yield scope
         except BaseException:
             scope.state = "raised"
-            self._warn_about_discarded([scope])
             raise
         finally:
             self._unstored.remove(scope)
@@ -184,63 +208,53 @@ class Scopes:
 
     def add(self, scope: Scope, message: Fields, size: int, at_end: str | None = None) -> None:
         """`at_end` is the parameter of a message that waits for the end of the job."""
-        if self._is_job_done:
-            topic = message["topic"]
-            self._warn(
-                f"has discarded a message to {topic!r}, because the job had already completed. "
-                "Wait for the code that sends it before the handler returns"
+        # The messages of a step that has lost a race are discarded with its value.
+        if self._is_job_done and scope is self.attempt:
+            reason = (
+                "the job has already completed. Wait for the code that sends the message before "
+                "the handler returns"
             )
-        elif scope.state == "returned":
+            raise TrilogError("fenced", f"Cannot send a message to {message['topic']!r}: {reason}")
+        if scope.state == "returned":
             reason = "its function has returned already. Wait for the code that sends the message"
             raise invalid(f"send a message in step {scope.step_name!r}", reason)
-        elif at_end is not None:
+        if at_end is not None:
             scope.at_end.setdefault(at_end, MessageList()).add(message, size)
         else:
             scope.add(message, size)
-            scope.count_after_cursor += self.has_used_cursor
 
-    def note_save(self) -> None:
-        self.has_used_cursor = True
+    def _candidates(self) -> list[Scope]:
+        """Returns the scopes to which the calling code may belong."""
         caller = self.caller
-        for scope in [caller] if caller else [self.attempt, *self.open_steps()]:
-            scope.count_between_saves = scope.count_after_cursor
+        return [caller] if caller else self.open_steps() or [self.attempt]
 
-    def discard(self) -> None:
-        """Is called when the attempt ends without completing its job."""
-        self._warn_about_discarded([self.attempt, *self._unstored])
+    def note_read(self, cursor: str) -> None:
+        for scope in self._candidates():
+            scope.reads.setdefault(cursor, len(scope.messages))
+
+    def sender_before_save(self, cursor: str) -> Scope | None:
+        """Returns the caller's scope if it has sent messages since it first read the cursor."""
+        readers = [one for one in self._candidates() if one.position_after_read(cursor) < math.inf]
+        if not any(one.position_after_read(cursor) < len(one.messages) for one in readers):
+            return None
+        if len(readers) == 1:
+            return readers[0]
+        reason = (
+            "it was called through a pool, a limiter or a callback while several steps were "
+            "running, so its messages are unknown. Pass them to job.save, in its option messages"
+        )
+        raise invalid(f"save cursor {cursor!r}", reason)
 
     def complete(self) -> None:
         """Is called when the attempt is about to complete its job."""
         self._is_job_done = True
-        for scope in self.open_steps():
-            if scope.messages:
-                messages = f"{_counted(len(scope.messages))} of step {scope.step_name!r}"
-                self._warn(f"has discarded {messages}, because its handler did not wait for it")
 
     def open_steps(self) -> list[Scope]:
         # Other threads may change the list meanwhile.
         return [scope for scope in self._unstored.copy() if scope.state == "open"]
-
-    def _warn_about_discarded(self, scopes: list[Scope]) -> None:
-        count = sum(scope.count_between_saves for scope in scopes)
-        for scope in scopes:
-            scope.count_between_saves = 0
-        if count:
-            self._warn(
-                f"has discarded {_counted(count)} that it sent between two calls of job.save. To "
-                "store such messages together with the cursor, pass them to job.save, in its "
-                "option messages"
-            )
-
-    def _warn(self, predicate: str) -> None:
-        log.warning("Job %s %s", self._job_address, predicate)
 
 
 def _reset(token: Token[Scope | None]) -> None:
     # The collector may close a coroutine in another context.
     with contextlib.suppress(ValueError):
         _context.reset(token)
-
-
-def _counted(count: int) -> str:
-    return "1 message" if count == 1 else f"{count:,} messages"

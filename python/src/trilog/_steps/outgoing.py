@@ -9,15 +9,21 @@ from .._definition import Definition
 from .._errors import invalid
 from .._options import Fields, SendAtEndOptions, SendOptions
 from .._requests import Operation
-from .messages import Scope, Scopes, encoded, recipient_of, warn_unless_json
+from .messages import Scope, Scopes, encoded, recipient_of, require_json
 
 
 class Outgoing:
     def __init__(
-        self, attempt: Attempt, scopes: Scopes, checked: Callable[[], AbstractContextManager[None]]
+        self,
+        attempt: Attempt,
+        scopes: Scopes,
+        checked: Callable[[], AbstractContextManager[None]],
+        before_own_message: Callable[[], None],
     ) -> None:
         """`checked` encloses the checks whose refusals are mistakes of usage."""
         self._attempt, self._scopes, self._checked = attempt, scopes, checked
+        #: Precedes a message that the handler sends outside its steps.
+        self._before_own_message = before_own_message
         #: The queues and events that the handler has passed as objects, by their names.
         self._recipients: dict[str, Definition] = {}
 
@@ -31,7 +37,10 @@ class Outgoing:
     ) -> None:
         message, size = self.message(topic, value, options)
         with self._checked():
-            self._scopes.add(scope or self._scopes.implied(), message, size)
+            scope = scope or self._scopes.implied()
+            if scope is self._scopes.attempt:
+                self._before_own_message()
+            self._scopes.add(scope, message, size)
 
     def send_at_end(
         self, topic: object, value: object, if_dead: bool, options: SendAtEndOptions, scope: Scope
@@ -62,7 +71,8 @@ class Outgoing:
             )
             self._recipients[recipient.name] = recipient
         elif isinstance(topic, str) and topic in self._attempt.queue.queue_names:
-            warn_unless_json(topic, value)
+            with self._checked():
+                require_json(topic, value)
         with self._checked():
             message, size = encoded(topic, value, options, has_stable_key=recipient is not None)
         return self.created(message, is_at_end=is_at_end), size

@@ -24,8 +24,10 @@ from .._options import Duration, Fields, seconds_of
 from .._records import NewMessage, Step
 from .._requests import Operation
 from .._verdicts import is_final_failure, verdict_of
-from . import deferred_failures, input_defaults, transactions
+from . import deferred_failures, failure_codes, input_defaults, sent_messages, transactions
 from .advice import Advice
+from .branch_failures import BranchFailures
+from .failed_children import FailedChildren
 from .failed_steps import failed_steps_in, replayed_error_of
 from .input_defaults import InputDefaults
 from .messages import MessageList, Scope, Scopes
@@ -69,7 +71,12 @@ class Steps:
         delivered = attempt.job.get("steps", [])
         self.names = Names(delivered)
         self.scopes = scopes
-        self.outgoing = Outgoing(attempt, self.scopes, self.checked)
+        self.outgoing = Outgoing(attempt, self.scopes, self.checked, self.require_checked_children)
+        listed = self.names.value_of_cursor(sent_messages.CURSOR)
+        self.sent = sent_messages.SentMessages(scopes.attempt, listed)
+        self.branches = BranchFailures()
+        #: The outcomes of the last wait for children, unless the job has gone on from them.
+        self.failed_children: FailedChildren | None = None
         self._save_numbers = itertools.count(1)
         self.open_wait: OpenWait | None = None
         #: A wait whose task the handler has cancelled before the wait could begin.
@@ -85,7 +92,9 @@ class Steps:
         #: The steps that the handler has cancelled since it last started one.
         self._cancelled_steps: set[str] = set()
         cursor = self.names.value_of_cursor(deferred_failures.CURSOR)
-        self.workflow = WorkflowRun(attempt, deferred_failures.DeferredFailures(cursor))
+        self._codes = failure_codes.FailureCodes(self.names.value_of_cursor(failure_codes.CURSOR))
+        deferred = deferred_failures.DeferredFailures(cursor, self._codes)
+        self.workflow = WorkflowRun(attempt, deferred)
         of_earlier_runs = [step for step in delivered if step["name"] not in attempt.given_steps]
         self.uncalled = UncalledSteps(of_earlier_runs, attempt.match)
         self.version = RunVersion(attempt, self.uncalled)
@@ -98,10 +107,9 @@ class Steps:
         #: The types of the steps' errors. Exceptions would keep their steps' variables alive.
         self._error_types: set[type[BaseException]] = set()
         #: The first mistake of usage. If a step may have made it, no running step can be trusted.
-        self._mistake: TrilogError | None = None
+        self._mistake: Exception | None = None
         self._may_mistake_be_in_step = False
         attempt.log.begin_replay(self.names.count, attempt.job.get("in_wait", False))
-        attempt.on_interrupted = self.scopes.discard
 
     def store_defaults(self) -> Operation[None]:
         defaults, self._defaults = self._defaults, None
@@ -131,15 +139,9 @@ class Steps:
         if error is None and self.may_go_on:
             self._mistake = self._race_mistake()
         if error is None and (wait := self.open_wait) is not None and not wait.follows_failure:
-            reason = f"its handler returned during wait {wait.name!r}. Await every wait"
-            self._mistake = self._mistake or invalid("finish the job", reason)
+            self._note_unawaited_wait(wait.name)
         self._phase = "returned" if error is None and self._mistake is None else "failed"
-        if self._mistake is None and self.workflow.dies_of(error):
-            # Nothing more is stored, so that a retry of the dead job runs its steps again.
-            self._attempt.has_unstored_failure = self._is_over = True
-            self.workflow.failed.reveal_causes()
-        if isinstance(error, StepError) and self.names.has_stored_failure(error.step):
-            self._advice.ended_with_stored_failure(error.step)
+        self._note_error(error)
         self.workflow.may_raise = False
         if isinstance(error, asyncio.CancelledError) and end_reason is not None:
             # No step can be stored any more, and a task that stayed would look like a hung handler.
@@ -148,7 +150,61 @@ class Steps:
         has_timed_out = any(issubclass(one, TimeoutError) for one in types)
         if has_timed_out and types.isdisjoint(self._error_types):
             return SUSPECTED_LOSER_PATIENCE
-        return LOSER_PATIENCE if self._phase == "returned" else math.inf
+        running = self.scopes.open_steps() if self._phase == "returned" else []
+        have_lost = running and all(self.branches.has_lost(one.step_name) for one in running)
+        return LOSER_PATIENCE if have_lost else math.inf
+
+    def _note_unawaited_wait(self, name: str) -> None:
+        reason = f"its handler returned during wait {name!r}. Await every wait"
+        self._mistake = self._mistake or invalid("finish the job", reason)
+
+    def note_wait(self, name: str) -> None:
+        """A task that the handler has not awaited may reach a wait after the handler's return."""
+        if self._phase == "returned" and not self._is_over:
+            self._note_unawaited_wait(name)
+
+    def _note_error(self, error: BaseException | None) -> None:
+        if self._mistake is None and self.workflow.dies_of(error):
+            # Nothing more is stored, so that a retry of the dead job runs its steps again.
+            self._attempt.has_unstored_failure = self._is_over = True
+            self.workflow.failed.reveal_causes()
+        if isinstance(error, StepError) and self.names.has_stored_failure(error.step):
+            self._advice.ended_with_stored_failure(error.step)
+
+    def overlooked_failure(self) -> BaseException | None:
+        """Returns the error of an idle run whose handler has returned without seeing a failure."""
+        failed, branches = self.workflow.failed, self.branches
+        if self._mistake or self._is_ending or self._attempt.end_reason is not None:
+            return None
+        if (step := failed.to_repeat(branches.has_lost)) is not None:
+            self.workflow.ending = step.verdict.cause
+            return step.verdict.cause
+        error = branches.unretrieved()
+        for step in failed.pending:
+            if error is None and step.is_final and not branches.is_excused(step.name):
+                error = failed.error_to_raise(step.name)
+        self._note_error(error)
+        children = self.failed_children
+        return error if error is not None or children is None else children.error()
+
+    def has_passed(self, wait: str) -> bool:
+        """Whether an earlier run has gone on from this wait."""
+        return self.names.is_stored(wait) and self._attempt.match.newest != wait
+
+    def require_checked_children(self) -> None:
+        """Precedes a new call of the handler."""
+        if self.failed_children is not None and (error := self.failed_children.error()):
+            self.note_mistake(error)
+            raise error
+
+    def send_before(self, wait: str) -> Operation[None]:
+        """Sends the pending messages of an idle run."""
+        scope, attempt = self.scopes.attempt, self._attempt
+        self.sent.reach(wait)
+        is_guarded = attempt.terms.get("guards_library_entries", not attempt.has_cluster)
+        while is_guarded and scope.has_sent and not attempt.is_cancelling:
+            fields = {"value": self.sent.add(wait)}
+            yield from self._save_with(sent_messages.CURSOR, fields, scope, scope.drop())
 
     def warn_about_slow_step(self) -> None:
         for scope in self.scopes.open_steps()[:1] if self._attempt.end_reason is None else ():
@@ -173,7 +229,10 @@ class Steps:
         if failures and not with_pending:
             yield from self._save_deferred(failed.deferred)
         for name, failure in failures:
-            yield from self.store("step", name, {"error": failure})
+            self._codes.set(name, failure)
+        yield from self._save_codes()
+        for name, failure in failures:
+            yield from self.store("step", name, {"error": failure_codes.without_code(failure)})
             failed.mark_stored(name)
             reason = escaped(f"{failure['name']}: {failure['message']}")
             self._warn(
@@ -215,11 +274,20 @@ class Steps:
 
     def _save_deferred(self, deferred: deferred_failures.DeferredFailures) -> Operation[None]:
         """A job that dies still updates this cursor, although its run is over."""
+        yield from self._save_codes()
         if (value := deferred.to_save()) is not None:
-            self._attempt.require_running()
-            fields = {"value": value, "sequence": next(self._save_numbers)}
-            yield from self.version.write("save", deferred_failures.CURSOR, fields)
+            yield from self._save_own(deferred_failures.CURSOR, value)
             deferred.mark_saved()
+
+    def _save_codes(self) -> Operation[None]:
+        if self._codes.is_changed:
+            yield from self._save_own(failure_codes.CURSOR, self._codes.cursor)
+            self._codes.is_changed = False
+
+    def _save_own(self, cursor: str, value: object) -> Operation[None]:
+        self._attempt.require_running()
+        fields = {"value": value, "sequence": next(self._save_numbers)}
+        yield from self.version.write("save", cursor, fields)
 
     def end_run(self, error: BaseException | None) -> None:
         """Raises what fails the attempt. The handler must have nothing left to start."""
@@ -237,9 +305,7 @@ class Steps:
     def _prevailing(self, error: BaseException | None, *, is_stopped: bool) -> BaseException | None:
         workflow = self.workflow
         ending, workflow.ending, workflow.may_raise = workflow.ending, None, False
-        if error is None and ending is None and (step := workflow.failed.to_repeat):
-            reason = f"because its handler did not await that step: {step.verdict.cause}"
-            self._warn(f"has completed although step {step.name!r} failed, {reason}")
+        self.branches.clear()
         workflow.failed.clear()
         return error if ending is None or is_stopped else ending
 
@@ -253,10 +319,13 @@ class Steps:
             yield
         except TrilogError as error:
             if error.code == "invalid_argument":
-                self._mistake = self._mistake or error
-                self._may_mistake_be_in_step |= self.scopes.caller is not self.scopes.attempt
-                self.workflow.may_raise = False
+                self.note_mistake(error)
             raise
+
+    def note_mistake(self, error: Exception) -> None:
+        self._mistake = self._mistake or error
+        self._may_mistake_be_in_step |= self.scopes.caller is not self.scopes.attempt
+        self.workflow.may_raise = False
 
     def claim_step(self, name: str, run: object, retries: int | None) -> Ended | None:
         self.require_timely_call()
@@ -273,6 +342,8 @@ class Steps:
             if not callable(run):
                 raise invalid(f"run step {name!r}", "its second argument is not a function")
             self.check_transaction(f"run step {name!r}")
+            if not self.scopes.is_called_by_step:
+                self.require_checked_children()
             if retries is None:
                 return None
             if type(retries) is not int or retries < 0:
@@ -305,6 +376,7 @@ class Steps:
         with self.checked():
             require_name("waive a step", name)
         self.waived.add(name)
+        self.sent.waive(name)
         self.uncalled.note_call(name)
         return self.names.is_stored(name) or name in self._attempt.match.open_waits
 
@@ -317,10 +389,12 @@ class Steps:
         """Returns the value of a stored step or wait, or raises its stored failure."""
         self._attempt.log.record_stored_result()
         self.note_result(ended.index)
+        if ended.kind != "step":
+            self.sent.reach(name)
         if ended.error is None:
             return ended.value
         self._note_step_error(name)
-        raise replayed_error_of(name, ended.error)
+        raise replayed_error_of(name, {**ended.error, "code": self._codes.by_step.get(name)})
 
     def note_result(self, index: float = math.inf) -> None:
         # The thread of a pool would pass its context on to the pool's next task.
@@ -329,6 +403,7 @@ class Steps:
 
     def _note_step_error(self, name: str) -> None:
         self.names.note_failure(name)
+        self.branches.note_raise(name, self.names.called)
         if self.open_wait is not None and not self._attempt.is_waiting:
             self.open_wait.follows_failure = True
 
@@ -538,8 +613,8 @@ class Steps:
             raise TrilogError("fenced", "Cannot continue the job: its attempt has ended")
 
     def saved(self, name: str) -> Ended | None:
-        self.scopes.has_used_cursor = True
         cursor = self._claim_cursor("read cursor", name)
+        self.scopes.note_read(name)
         if cursor is not None:
             self._attempt.log.record_stored_cursor()
             # A stored cursor lets an unchanged handler resume behind any step.
@@ -588,22 +663,48 @@ class Steps:
                 reason = "its messages are not a list of trilog.NewMessage(topic, value)"
                 raise invalid(f"save cursor {name!r}", reason)
             self.check_transaction(f"save cursor {name!r}")
+            sender = self.scopes.sender_before_save(name)
         for one in given:
             listed.add(*self.outgoing.message(one._recipient or one.topic, one.value, one.options))
         fields = storable(self._attempt, value, f"store the value of cursor {name!r}")
         self._advise_on_repeated_name(name, cursor, fields.get("value"))
         self._require_to_start(name)
         self._attempt.log.end_replay()
-        self.scopes.note_save()
         self.go_on(name)
         self.workflow.failed.go_on()
-        sent = {"messages": self.outgoing.traced(listed.messages)} if listed.messages else {}
-        return self._save(name, {**fields, **sent})
+        # A save that leaves its cursor as it is makes no later run skip a message.
+        if sender is None or (cursor is not None and cursor.value == fields.get("value")):
+            return self._save(name, fields, None, MessageList(), listed)
+        taken = sender.take(int(sender.position_after_read(name)))
+        return self._save(name, fields, sender, taken, listed)
 
-    def _save(self, name: str, fields: Fields) -> Operation[None]:
+    def _save(
+        self,
+        name: str,
+        fields: Fields,
+        sender: Scope | None,
+        taken: MessageList,
+        given: MessageList,
+    ) -> Operation[None]:
         yield from self.store_failures()
-        yield from self.store("save", name, {**fields, "sequence": next(self._save_numbers)})
+        yield from self._save_with(name, fields, sender, taken, given)
         self.names.set_cursor(name, fields.get("value"))
+
+    def _save_with(
+        self, name: str, fields: Fields, sender: Scope | None, *lists: MessageList
+    ) -> Operation[None]:
+        """The first list has been taken from `sender`, whose code may catch an error and go on."""
+        try:
+            listed = MessageList()
+            for one in lists:
+                listed.add_all(one)
+            sent = {"messages": self.outgoing.traced(listed.messages)} if listed.messages else {}
+            sequence = next(self._save_numbers)
+            yield from self.store("save", name, {**fields, **sent, "sequence": sequence})
+        except TrilogError:
+            if sender is not None:
+                sender.add_all(lists[0])
+            raise
 
     def _warn(self, predicate: str) -> None:
         log.warning("Job %s %s", self._attempt.job["address"], predicate)

@@ -1,70 +1,91 @@
-"""Warns about an async handler's calls whose coroutines never start, as when `await` is missing.
+"""An async handler that tests a call's coroutine, or drops it at once, has forgotten `await`.
 
-Correct code also leaves coroutines unstarted, such as a fallback that was not needed, or the call
-of a task that was cancelled while it waited for a semaphore. The two cannot be told apart, so such
-a call never fails the attempt.
+Correct code drops unstarted coroutines too, such as the call of a task that was cancelled while it
+waited for a semaphore. But it does so only after it has awaited something else.
 """
 
 import asyncio
-import inspect
-from dataclasses import dataclass
+from collections.abc import Callable, Coroutine, Generator
 from types import CoroutineType
-from typing import Any
+from typing import Any, NoReturn
 
-from .._attempt import Attempt
-from .advice import Advice
-
-_MIN_CALLS_TO_PRUNE = 16
-
-
-@dataclass(slots=True)
-class _Call:
-    coroutine: CoroutineType[Any, Any, Any]
-    name: object
-
-    @property
-    def is_unstarted(self) -> bool:
-        return inspect.getcoroutinestate(self.coroutine) == inspect.CORO_CREATED
-
-    @property
-    def text(self) -> str:
-        method = self.coroutine.__name__
-        is_named = isinstance(self.name, str) and method != "restart"
-        return f"job.{method}({self.name!r})" if is_named else f"job.{method}"
+from .._errors import TrilogError, invalid
 
 
 class UnawaitedCalls:
-    def __init__(self, attempt: Attempt) -> None:
-        self._attempt = attempt
-        #: The loop of the handler, while that is running.
-        self._loop: asyncio.AbstractEventLoop | None = None
-        self._calls: list[_Call] = []
-        #: A loop may save its cursor millions of times, so the calls that have started are dropped.
-        self._prune_at = _MIN_CALLS_TO_PRUNE
-
-    def begin(self) -> None:
+    def __init__(self, note_mistake: Callable[[TrilogError], None]) -> None:
+        self.note_mistake = note_mistake
         self._loop = asyncio.get_running_loop()
+        #: Stands for the time until the loop turns or a call starts. A replay may not turn it.
+        self.moment: asyncio.Handle | None = None
 
-    def end(self) -> None:
-        self._loop, self._calls = None, []
+    def watched(self, coroutine: Coroutine[Any, Any, Any], name: object) -> object:
+        """Leaves a call from another thread alone, which may be on its way to the loop."""
+        if asyncio._get_running_loop() is not self._loop:
+            return coroutine
+        self.moment = self.moment or self._loop.call_soon(self.end_moment)
+        return _Call(self, coroutine, name)
 
-    def add(self, coroutine: object, name: object) -> None:
-        """Ignores a call from another thread, which may be on its way to the loop."""
-        loop = self._loop
-        if loop is None or asyncio._get_running_loop() is not loop:
-            return
-        if len(self._calls) >= self._prune_at:
-            self._calls = [call for call in self._calls if call.is_unstarted]
-            self._prune_at = max(_MIN_CALLS_TO_PRUNE, 2 * len(self._calls))
-        if isinstance(coroutine, CoroutineType):
-            self._calls.append(_Call(coroutine, name))
+    def end_moment(self) -> None:
+        if self.moment is not None:
+            self.moment.cancel()
+            self.moment = None
 
-    def warn(self) -> None:
-        """Is called when the handler returns or restarts, after which it awaits nothing more."""
-        call = next((call for call in self._calls if call.is_unstarted), None)
-        if call is not None and self._attempt.end_reason is None:
-            Advice(self._attempt).once(
-                "unawaited",
-                f"has called {call.text} without awaiting it, so that call has not run. Put await "
-                "before the call, or close its coroutine if you do not need it",
+
+class _Call(Coroutine[Any, Any, Any]):
+    __slots__ = ("__weakref__", "_calls", "_coroutine", "_moment", "_name")
+
+    def __init__(
+        self, calls: UnawaitedCalls, coroutine: Coroutine[Any, Any, Any], name: object
+    ) -> None:
+        self._calls, self._coroutine, self._name = calls, coroutine, name
+        #: It is None once the call has been started or closed.
+        self._moment = calls.moment
+
+    @property
+    def __class__(self) -> type:  # type: ignore[override]
+        """Libraries such as AnyIO accept only what `inspect.iscoroutine` does."""
+        return CoroutineType
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._coroutine, name)
+
+    def __repr__(self) -> str:
+        return repr(self._coroutine)
+
+    def _started(self) -> Coroutine[Any, Any, Any]:
+        if self._moment is not None:
+            self._moment = None
+            self._calls.end_moment()
+        return self._coroutine
+
+    def __await__(self) -> Generator[Any, Any, Any]:
+        return self._started().__await__()
+
+    def send(self, value: Any) -> Any:
+        return self._started().send(value)
+
+    def throw(self, *error: Any) -> Any:
+        return self._started().throw(*error)
+
+    def close(self) -> None:
+        self._moment = None
+        self._coroutine.close()
+
+    def __bool__(self) -> NoReturn:
+        raise self._refused("its coroutine is used as a condition. Put await before the call")
+
+    def __del__(self) -> None:
+        if self._moment is not None and self._moment is self._calls.moment:
+            self._refused(
+                "its coroutine was never awaited. Put await before the call, or close the "
+                "coroutine if you do not need it"
             )
+
+    def _refused(self, reason: str) -> TrilogError:
+        method = self.__name__
+        is_named = isinstance(self._name, str) and method != "restart"
+        error = invalid(f"call job.{method}" + (f"({self._name!r})" if is_named else ""), reason)
+        self.close()
+        self._calls.note_mistake(error)
+        return error

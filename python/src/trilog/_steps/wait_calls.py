@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import Any, NoReturn
 
 from .._attempt import Attempt
-from .._errors import Suspended, TrilogError, invalid
+from .._errors import ChildError, Suspended, TrilogError, invalid
 from .._options import Fields
 from .._requests import Operation
 from .branches import watch_branch, watch_races
@@ -40,6 +40,7 @@ class WaitCalls:
                 reason = f"the job is already in wait {other.name!r}. Await one at a time"
                 raise invalid(action, reason)
             self._steps.check_transaction(action)
+            self._steps.require_checked_children()
             fields = wait.fields()
         self._steps.uncalled.note_call(wait.name)
         return fields
@@ -61,6 +62,7 @@ class WaitCalls:
                 raise invalid(action, "a step cannot do that. Move the call out of the step")
             if (other := self._steps.open_wait) is not None and not other.is_unneeded:
                 raise invalid(action, f"it is in wait {other.name!r}. Await that wait first")
+            self._steps.require_checked_children()
             self._steps.check_transaction(action)
         with self._steps.retrying_errors():
             plain = json.loads(self._attempt.queue.encode(state, f"{action} with this state"))
@@ -73,7 +75,7 @@ class WaitCalls:
         try:
             with self._steps.checked():
                 yield
-        except TrilogError as error:
+        except (TrilogError, ChildError) as error:
             if is_in_step:
                 raise
             # The run ends as at any wait, so that `except Exception` does not undo its steps.
@@ -82,6 +84,7 @@ class WaitCalls:
     @contextlib.contextmanager
     def waiting(self, name: str) -> Iterator[None]:
         """Encloses a wait, from its call until its response."""
+        self._steps.note_wait(name)
         self._steps.go_on(name)
         wait = self._steps.open_wait = OpenWait(name, watch_branch(), watch_races())
         try:
@@ -105,7 +108,7 @@ class WaitCalls:
         own.follows_failure = False
         yield from self._steps.store_failures()
         workflow = self._steps.workflow
-        if workflow.failed.to_repeat or self._attempt.is_cancelling:
+        if workflow.failed.to_repeat() or self._attempt.is_cancelling:
             workflow.end_for_retry()
 
     def restart(self, state: object) -> Operation[NoReturn]:
@@ -114,8 +117,6 @@ class WaitCalls:
         self._attempt.is_waiting = True
         try:
             yield from self._steps.store("restart", None, fields)
-            # The messages of the run are sent, so none is discarded.
-            self._attempt.on_interrupted = None
             self._attempt.end(None, {}, Suspended())
         finally:
             self._attempt.is_waiting = False
@@ -125,6 +126,9 @@ class WaitCalls:
         """Returns the answer of a wait, or suspends the job."""
         yield from self._prepare(wait.name)
         require_room_for_children(wait)
+        yield from self._steps.send_before(wait.name)
+        if self._attempt.is_cancelling:
+            self._steps.workflow.end_for_retry()
         try:
             return (yield from self._send(wait, fields))
         except TrilogError as error:

@@ -50,7 +50,8 @@ class WorkflowRun:
         def begin() -> None:
             nonlocal is_last
             if earlier is not None:
-                raise StepError(name, earlier.name, earlier.message)
+                code = self.failed.deferred.codes.by_step.get(name)
+                raise StepError(name, earlier.name, earlier.message, code=code)
             if attempt.is_draining:
                 raise Release(delay=0)
             # A sibling that is stored meanwhile makes the attempts start again.
@@ -123,7 +124,7 @@ class WorkflowRun:
     def end_for_retry(self) -> NoReturn:
         """Ends an idle run. Its worker reports the error once the handler has unwound."""
         if self.ending is None:
-            step = self.failed.to_repeat
+            step = self.failed.to_repeat()
             self.ending = Release(delay=0) if step is None else step.verdict.cause
             del step
         raise Suspended

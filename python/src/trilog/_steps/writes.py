@@ -8,7 +8,7 @@ from typing import Any
 from .._attempt import Attempt
 from .._clock import monotonic
 from .._cluster import ClusterRestoredError
-from .._errors import Suspended, TrilogError, awaiting_repair
+from .._errors import PermanentError, Suspended, TrilogError, awaiting_repair
 from .._json import MAX_LARGE_VALUE_BYTES, MAX_STEP_VALUE_BYTES
 from .._options import Fields
 from .._requests import Operation, Request, is_outage
@@ -51,11 +51,15 @@ def _fatal_refusals(attempt: Attempt, remark: str = "") -> Iterator[None]:
         yield
     except TrilogError as error:
         advice = ". Store it elsewhere, and keep a reference to it"
-        fatal = awaiting_repair(
-            f"{error}{advice if error.code == 'value_too_large' else ''}{remark}"
-        )
-        attempt.end("reject", {"error": str(fatal)}, fatal)
-        raise fatal from error
+        message = f"{error}{advice if error.code == 'value_too_large' else ''}{remark}"
+        raise fatal(attempt, message) from error
+
+
+def fatal(attempt: Attempt, message: str) -> PermanentError:
+    """Makes the job dead until someone retries it, and returns the error to raise."""
+    error = awaiting_repair(message)
+    attempt.end("reject", {"error": message}, error)
+    return error
 
 
 def write(attempt: Attempt, route: str, name: str | None, fields: Fields) -> Operation[Fields]:
@@ -121,7 +125,7 @@ def _send(attempt: Attempt, route: str, fields: Fields) -> Operation[Fields]:
             attempt.abort(None, {}, error, monotonic())
         elif error.code in ("value_too_large", "value_lost"):
             # A job that has exceeded a limit of its steps is dead already.
-            attempt.end("reject", {"error": str(error)}, awaiting_repair(str(error)))
+            fatal(attempt, str(error))
         if is_outage(error) or error.code in ("fenced", "value_too_large", "value_lost"):
             attempt.require_running()
         raise

@@ -201,7 +201,7 @@ class Dispatcher:
 
     def finish(self, attempt: Attempt) -> None:
         """Frees the slot of an attempt whose handler has returned, or was never called."""
-        attempt.on_abort = attempt.on_interrupted = None
+        attempt.on_abort = None
         if (reason := attempt.end_reason) is not None:
             # If the handler has raised it, it refers to the frames that refer to the attempt.
             reason.__traceback__ = reason.__context__ = reason.__cause__ = None

@@ -1,4 +1,4 @@
-"""The job that a worker gives to an async handler, which records the coroutines of its calls.
+"""The job that a worker gives to an async handler, whose calls notice a forgotten `await`.
 
 `AsyncJob` itself keeps its plain `async def` methods, from which tests derive their mocks.
 """
@@ -10,6 +10,7 @@ from typing import Any
 
 from .._job import AsyncJob
 from .._records import Input
+from .._steps.unawaited_calls import UnawaitedCalls
 
 
 class _WatchedMethod(functools.partial[Any]):
@@ -21,8 +22,7 @@ class _WatchedMethod(functools.partial[Any]):
     def __call__(self, job: WatchedJob[Any], /, *arguments: Any, **options: Any) -> Any:
         coroutine = getattr(super(WatchedJob, job), self.func.__name__)(*arguments, **options)
         name = arguments[0] if arguments else options.get("name")
-        job._unawaited.add(coroutine, name)
-        return coroutine
+        return coroutine if job._unawaited is None else job._unawaited.watched(coroutine, name)
 
 
 def _watched(method: Callable[..., Any]) -> Any:
@@ -38,12 +38,19 @@ class WatchedJob(AsyncJob[Input]):
     children = _watched(AsyncJob.children)
     restart = _watched(AsyncJob.restart)
 
+    #: It exists while the handler is running.
+    _unawaited: UnawaitedCalls | None = None
+
     def __repr__(self) -> str:
         return f"<AsyncJob {self.address}>"
 
     async def _call(self, handler: Callable[[Any], Any]) -> Any:
-        self._unawaited.begin()
+        calls = self._unawaited = UnawaitedCalls(self._note_mistake)
         try:
             return await super()._call(handler)
         finally:
-            self._unawaited.end()
+            calls.end_moment()
+            self._unawaited = None
+
+    def _note_mistake(self, error: Exception) -> None:
+        self._lazy_steps.get().note_mistake(error)

@@ -16,10 +16,10 @@ from .._attempt import Attempt, Terms
 from .._attempt_log import Line
 from .._definition import Definition
 from .._errors import TrilogError, awaiting_repair, invalid
-from .._holds import is_entry_of_handler
+from .._holds import RESULTS_STEP_PREFIX, is_entry_of_handler
 from .._json import convert, dumps
 from .._options import Fields
-from .._steps import step_key
+from .._steps import failure_codes, sent_messages, step_key
 from .._steps.failed_steps import step_error_of
 from .._steps.messages import SENT_HEADER
 from .._worker.wrappers import Handler
@@ -70,6 +70,8 @@ class Delivery(LocalRun):
         if route == "restart":
             self.wait = fields
             return {}
+        if route == "job":
+            return self._owner.ended_children[fields["address"]]
         name, value, owner = fields["name"], fields.get("value"), self._owner
         if "value_json" in fields:
             value = json.loads(fields["value_json"])
@@ -110,6 +112,8 @@ class LocalJob(LocalReporter):
         self.lifetime = LocalLifetime(queue)
         self._ended: dict[str, Fields] = {}
         self._sizes: dict[str, int] = {}
+        #: What a server would answer about each child, by its address.
+        self.ended_children: dict[str, Fields] = {}
         self._outcome: Fields = {}
         self._has_failed_permanently = False
         self._is_cleaned_up = False
@@ -206,15 +210,23 @@ class LocalJob(LocalReporter):
         self._ended[name] = {"name": name, "kind": kind, "value": value}
         if kind != "children":
             self._sizes[name] = _size_of(value)
-        if kind in ("step", "cursor") and name not in OWN_CURSORS:
+        is_own = name in (*OWN_CURSORS, sent_messages.CURSOR) or name.startswith(
+            RESULTS_STEP_PREFIX
+        )
+        if kind in ("step", "cursor") and not is_own:
             self.run.steps[name] = value
 
     def store_failure(self, name: str, failure: Fields) -> None:
         if name in self._ended:
             return
-        self._ended[name] = {"name": name, "kind": "step", "error": failure}
+        codes = failure_codes.FailureCodes(self._ended.get(failure_codes.CURSOR, {}).get("value"))
+        if "code" in failure:
+            codes.set(name, failure)
+            self.store(failure_codes.CURSOR, "cursor", codes.cursor)
+        error = failure_codes.without_code(failure)
+        self._ended[name] = {"name": name, "kind": "step", "error": error}
         self._sizes[name] = _size_of(failure)
-        self.run.failures[name] = step_error_of(name, failure)
+        self.run.failures[name] = step_error_of(name, {**error, "code": codes.by_step.get(name)})
 
     def send(self, messages: list[Fields]) -> None:
         self.run.messages.extend(map(_sent_message_of, messages))
@@ -240,6 +252,14 @@ class LocalJob(LocalReporter):
         return {
             name for name, one in self._ended.items() if one["kind"] == "step" and "value" in one
         }
+
+    @property
+    def _status(self) -> Fields:
+        keeps_results = self.queue.settings.get("keep_results_seconds") != 0
+        result = self._outcome.get("result") if keeps_results else None
+        error = {"message": self._outcome["error"]} if "error" in self._outcome else None
+        job = {"state": self.run.state, "result": result, "error": error}
+        return {"job": job, "keeps_results": keeps_results}
 
     def _delivered(self) -> Fields:
         job = self.lifetime.delivered(self._job)
@@ -312,6 +332,7 @@ class LocalJob(LocalReporter):
             address = child._job["address"]
             ending = {"state": child.run.state, "is_permanent": child._has_failed_permanently}
             ending["is_cleaned_up"] = child._is_cleaned_up
+            self.ended_children[address] = child._status
             outcomes.append({"address": address, **ending, **child._outcome})
         return outcomes
 

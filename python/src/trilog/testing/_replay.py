@@ -17,11 +17,11 @@ from .._errors import Retry, StepError, Suspended, invalid
 from .._job import AsyncJob, Job
 from .._logs import running_attempt
 from .._options import Fields
-from .._steps import deferred_failures, input_defaults
+from .._steps import deferred_failures, failure_codes, input_defaults
 from .._worker.wrappers import Handler
 from ._local_run import LocalReporter, LocalRun
 
-OWN_CURSORS = (input_defaults.CURSOR, deferred_failures.CURSOR)
+OWN_CURSORS = (input_defaults.CURSOR, deferred_failures.CURSOR, failure_codes.CURSOR)
 
 _TERMS: Terms = {
     "retries": math.inf,
