@@ -3,7 +3,7 @@
  * the number of promises, collections and timers, which can be counted without a clock.
  */
 
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertThrows } from "@std/assert";
 import v8 from "node:v8";
 import { AttemptLog } from "../../lib/client/logs/attempt_log.ts";
 import { runnerOf } from "../../lib/client/queues/queue_worker.ts";
@@ -82,11 +82,8 @@ Deno.test("a job that has ended without a state treats late calls like any job t
       if (hasStep) await job.step("first", () => 1);
       late = job;
     }, (line) => warnings.push(line))();
-    late.send("mail", 1);
-    assertEquals(warnings, [
-      "Job q/0/0 has discarded a message to mail, because the job had already completed. " +
-      "Await the code that sends it before the handler returns",
-    ]);
+    assertThrows(() => late.send("mail", 1), Error, "the job has already completed");
+    assertEquals(warnings, []);
     let hasRun = false;
     void late.step("late", () => hasRun = true);
     await new Promise((resolve) => setImmediate(resolve));

@@ -12,9 +12,9 @@ import type { Packable } from "./msgpack.ts";
 
 /**
  * A callback for each field that has a value but is omitted, because the reader's feature level
- * does not support it. `since` is the level that the field needs.
+ * does not support it. `since` is the level that the field needs. See also {@link abilitySince}.
  */
-export type OnOmitted = (field: string, since: number) => void;
+export type OnOmitted = (field: string, since: number, isAbility: boolean) => void;
 
 /** Encodes and decodes one type. Some fields may require a feature level; see {@link since}. */
 export interface Codec<T> {
@@ -157,6 +157,7 @@ export type Fields<T> = { readonly [Field in keyof T]-?: Codec<T[Field]> };
 interface VersionedField<T> extends Codec<T> {
   readonly since: number;
   readonly absent: T;
+  readonly isAbility?: true;
 }
 
 /**
@@ -172,6 +173,20 @@ export function since<T>(
 ): Codec<T> {
   const versioned: VersionedField<T> = { ...codec, since: level, absent };
   return versioned;
+}
+
+/**
+ * Declares a flag by which a caller says what it can do. An older server does not ask, so the flag is
+ * left out for it, where any other field would make the request fail.
+ */
+export function abilitySince(level: number): Codec<boolean> {
+  const ability: VersionedField<boolean> = {
+    ...flag,
+    since: level,
+    absent: false,
+    isAbility: true,
+  };
+  return ability;
 }
 
 /**
@@ -240,7 +255,8 @@ export function record<T extends object>(
       const values = toList(value);
       let count = maxFieldsAt(level);
       for (let at = count; onOmitted !== undefined && at < codecs.length; at += 1) {
-        if (!isAbsent(values, at)) onOmitted(names[at], levels[at - requiredFieldCount]);
+        const { since, isAbility = false } = versionedFields[at - requiredFieldCount];
+        if (!isAbsent(values, at)) onOmitted(names[at], since, isAbility);
       }
       while (count > requiredFieldCount && isAbsent(values, count - 1)) count -= 1;
       while (values.length > count) values.pop();

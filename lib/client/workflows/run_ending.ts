@@ -81,14 +81,13 @@ export class RunEnding {
     const hasResult = "output" in ending && !followsRequest;
     this.checkOpenWait(hasResult);
     state.phase = hasResult && state.mistake === null ? "returned" : "failed";
-    if (state.phase === "returned" && (state.order.isBusy || state.failed.hasAny)) {
-      ending = await this.finishUnawaited() ?? ending;
-    }
+    const hasUnawaited = state.phase === "returned" && (state.order.isBusy || state.failed.hasAny);
+    if (hasUnawaited) ending = await this.finishUnawaited() ?? ending;
     if (state.phase === "returned" && state.childError !== null) {
       state.mistake ??= { error: state.childError, mayBeInStep: false };
     }
     if (state.mistake !== null || "error" in ending) state.phase = "failed";
-    await this.finishBranches(ending);
+    await this.finishBranches(ending, hasUnawaited);
     state.isOver = true;
     if (state.mistake !== null) throw state.mistake.error;
     if ("error" in ending && ending.step !== undefined) {
@@ -140,7 +139,7 @@ export class RunEnding {
   }
 
   /** Lets the branches of the handler end, and then stores their failures or lets the job die of them. */
-  private async finishBranches(ending: Ending): Promise<void> {
+  private async finishBranches(ending: Ending, wasIdle: boolean): Promise<void> {
     const { state, state: { failed, host: { job } } } = this;
     const step = "error" in ending ? ending.step : undefined;
     const error = "error" in ending ? ending.error ?? `The handler threw ${ending.error}` : null;
@@ -151,7 +150,7 @@ export class RunEnding {
     const dies = mayDie && !job.isForgiven(error) &&
       state.mistake === null && (state.requested === null || error instanceof StepError);
     if (dies) return await this.die(error);
-    if (step === undefined && state.order.isBusy) await state.idle();
+    if (step === undefined && !wasIdle && state.order.isBusy) await state.idle();
     const storing = state.phase === "returned" ? failed.storeWithSettled() : failed.store();
     if (storing !== null) await storing;
     if (error instanceof StepError && state.names.hasStoredFailure(error.step)) {

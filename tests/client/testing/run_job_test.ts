@@ -59,7 +59,8 @@ Deno.test("a run shows the steps, waits, messages, progress and children of a jo
   assertEquals([child.queue, child.data, child.result], ["packing", "tea", "box of TEA"]);
 
   const late = await runJob(orders, ship, "tea", { steps: { charge: "paid" } });
-  assertEquals([late.state, late.messages, late.errors[0].message], ["dead", [], "late"]);
+  assertEquals([late.state, late.errors[0].message], ["dead", "late"]);
+  assertEquals(late.messages.map(({ value }) => value), ["outside"]);
   await failure(
     runJob(orders, ship, "tea", { signals: options.signals }),
     "invalid_argument",
@@ -85,7 +86,7 @@ Deno.test("a job that cannot end does not block the test", async () => {
   await failure(runJob(plain, (job) => job.release(), 1), "invalid_argument", "10,000 runs");
 });
 
-Deno.test("the results of children count towards their parent's steps, and are omitted without room", async () => {
+Deno.test("the results of children for which a record has no room take none from its steps", async () => {
   const run = (steps: number) =>
     runJob(plain, async (job) => {
       if (job.parent) return "x".repeat(50_000);
@@ -93,7 +94,7 @@ Deno.test("the results of children count towards their parent's steps, and are o
       for (let at = 0; at < steps; at += 1) await job.step(`step ${at}`, () => "x".repeat(60_000));
       return outcomes.map(({ isOmitted, result }) => [isOmitted, String(result ?? "").length]);
     }, 1);
-  const expected = [...Array(8).fill([false, 50_000]), [true, 0], [true, 0]];
+  const expected = Array(10).fill([false, 50_000]);
   assertEquals((await run(2)).result, expected);
   assertEquals((await run(3)).result, expected);
   const { errors } = await runJob(plain, (job) =>
@@ -116,16 +117,17 @@ Deno.test("received signals count towards the record, and so does the overhead o
   }
 });
 
-Deno.test("omitted outcomes cause one warning", async () => {
+Deno.test("a parent gets every result in many calls for children", async () => {
   const agent = client.workflow("agent", { version: 1 });
-  const [{ error }, lines] = [console, []];
-  console.error = (line) => lines.push(line);
-  await runJob(agent, async (job) => {
+  const run = await runJob(agent, async (job) => {
     if (job.parent) return "x".repeat(50_000);
-    for (let at = 0; at < 10; at += 1) await job.children(`turn ${at}`, [agent.child(1)]);
-  }, 1).finally(() => console.error = error);
-  assertEquals(lines.length, 1);
-  assertMatch(lines[0], /without their results or errors in "turn 8"/);
+    let length = 0;
+    for (let at = 0; at < 10; at += 1) {
+      length += (await job.children(`turn ${at}`, [agent.child(1)]))[0].result.length;
+    }
+    return length;
+  }, 1);
+  assertEquals([run.result, run.steps], [500_000, {}]);
 });
 
 Deno.test("each run has its own key", async () => {

@@ -6,7 +6,7 @@ import { GroupMachine } from "../../../lib/coordinator/machine.ts";
 import { coordinatorPartitionOf } from "../../../lib/client/connection/coordinators.ts";
 import { COORDINATOR_TOPIC } from "../../../lib/protocol/mod.ts";
 import { failure, scenario } from "../jobs/results/scenario.ts";
-import { messagesIn, untilState } from "./observations.ts";
+import { checked, messagesIn, untilState } from "./observations.ts";
 
 const QUIET = { onError() {} };
 const stopAll = (workers) => Promise.all(workers.map((worker) => worker.stop()));
@@ -22,7 +22,7 @@ Deno.test("a parent learns how each child ended, and the topic of outcomes lists
           parts.child("bad"),
           parts.child("late", { delayMs: 1e9, id: "late" }),
           parts.child("old", { delayMs: 333, expiresInMs: 0 }),
-        ])
+        ]).then(checked)
       ),
       parts.process((job) => {
         if (job.data === "bad") throw new PermanentError("it broke");
@@ -154,7 +154,7 @@ Deno.test("a child is lost when its group or its topic is deleted, and a copy ca
     await worker.stop();
   }));
 
-Deno.test("a thousand children fit into one call, and results past the record's limit are left out", () =>
+Deno.test("a thousand children fit into one call, and all their results reach the parent", () =>
   scenario(async ({ client }) => {
     const queue = client.queue("q", { steps: true, retries: 0 });
     const worker = queue.process(async (job) => {
@@ -166,7 +166,7 @@ Deno.test("a thousand children fit into one call, and results past the record's 
       await job.step("after", () => "x".repeat(60_000));
       return [
         ended.every(({ state }) => state === "done"),
-        ended.some(({ isOmitted }) => isOmitted),
+        ended.every(({ result, isOmitted }) => result.length === 1_000 && !isOmitted),
       ];
     }, { ...QUIET, concurrency: 100 });
     assertEquals(await (await queue.add(1_000)).result(), [true, true]);

@@ -2,9 +2,8 @@
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { Client } from "../../../lib/client/mod.ts";
-import { forgetWarnings } from "../../../lib/client/warnings.ts";
 import { runJob } from "../../../lib/client/testing/mod.ts";
-import { schema, smallScenario } from "../jobs/results/scenario.ts";
+import { failure, schema, smallScenario } from "../jobs/results/scenario.ts";
 
 const WAYS = [
   (job, topic, value) => job.send(topic, value),
@@ -58,26 +57,23 @@ Deno.test("nothing is stored with an invalid input or destination", async () => 
   }
 });
 
-Deno.test("a name warns once about text that a declared queue cannot read", () =>
-  smallScenario(async ({ client, printed }) => {
-    forgetWarnings();
+Deno.test("text that a declared queue cannot read is refused, and other topics take it", () =>
+  smallScenario(async ({ client }) => {
     await client.createTopic("stream");
     for (const name of ["mail", "bills"]) await client.queue(name).counts();
-    const orders = client.queue("orders", { steps: true });
+    const orders = client.queue("orders", { retries: 0 });
     const worker = orders.process((job) => {
-      for (const topic of ["stream", "mail", "mail"]) job.send(topic, "ann");
+      job.send(job.data, "ann");
       job.send("bills", JSON.stringify("ann"));
-    });
-    await (await orders.add(1)).result();
+    }, { onError() {} });
+    await (await orders.add("stream")).result();
+    const refused = (await orders.add("mail")).result();
+    await failure(refused, "job_failed", "queue mail: its value is not JSON");
     await worker.stop();
-    assertMatch(printed.join("\n"), /^.* queue mail a message that is not JSON.*$/);
   }));
 
-Deno.test("runJob gives the same warning", async () => {
-  forgetWarnings();
-  const mail = Client.unconnected({ bootstrap: ["127.0.0.1:1"] }).queue("mail", { steps: true });
-  const [{ error }, printed] = [console, []];
-  console.error = (line) => printed.push(line);
-  await runJob(mail, (job) => job.send("mail", "ann"), 1).finally(() => console.error = error);
-  assertMatch(printed.join("\n"), /queue mail a message that is not JSON/);
+Deno.test("runJob refuses the same text", async () => {
+  const mail = Client.unconnected({ bootstrap: ["127.0.0.1:1"] }).queue("mail", { retries: 0 });
+  const { errors } = await runJob(mail, (job) => job.send("mail", "ann"), 1);
+  assertMatch(errors.join(), /queue mail: its value is not JSON/);
 });

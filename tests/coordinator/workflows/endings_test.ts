@@ -64,15 +64,14 @@ Deno.test("a retry behind a limiter never stores its step, and repeats no other 
     assertEquals(await Promise.all(ends), [[1, "synced"], [1, "synced"], [2, "synced"]]);
   }));
 
-Deno.test("a job that is done warns only about the failed steps that it has not awaited", () =>
-  smallScenario(async ({ client, printed, wait }) => {
-    await endOf(client, "q", async (job) => {
-      const [awaited] = ["awaited", "forgotten"].map((name) => job.step(name, () => fail("busy")));
+Deno.test("a step that its handler has not awaited is retried like one that it has", () =>
+  smallScenario(async ({ client, wait }) => {
+    let tries = 0;
+    const end = await endOf(client, "q", async (job) => {
+      job.step("forgotten", () => (tries += 1, fail("busy")));
       await wait(100);
-      await (async () => await awaited)().catch(() => {});
     });
-    const warnings = printed.filter((line) => line.includes("has completed"));
-    assertMatch(warnings.join("\n"), /^.* has completed although step "forgotten".*: busy$/);
+    assertEquals([end, tries], ["busy", 3]);
   }));
 
 Deno.test("a cancellation leaves no unhandled rejection in functions that are awaited later", () =>

@@ -10,7 +10,7 @@ import { JobSteps } from "../../../lib/client/workflows/job_steps.ts";
 import { alterTopicMethod, deliverNoticesMethod } from "../../../lib/protocol/mod.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 import { failure, scenario } from "../jobs/results/scenario.ts";
-import { messagesIn, untilState } from "./observations.ts";
+import { checked, messagesIn, untilState } from "./observations.ts";
 import { switchStepsOff } from "./earlier_release.ts";
 
 const QUIET = { onError() {} };
@@ -165,7 +165,9 @@ Deno.test("a job whose worker crashed has an outcome, reaches its parent and has
     const settings = { steps: true, ...limits };
     const parents = client.queue("parents", { steps: true });
     const worker = parents.process((job) =>
-      job.children("all", [client.queue("parts", settings).child(0)], { repairable: false })
+      job.children("all", [client.queue("parts", settings).child(0)], { repairable: false }).then(
+        checked,
+      )
     );
     const program = world.newProgram();
     program.client.queue("parts", settings).process(() => {

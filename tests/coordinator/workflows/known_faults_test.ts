@@ -6,7 +6,7 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { PermanentError } from "../../../lib/client/mod.ts";
 import { failure, scenario } from "../jobs/results/scenario.ts";
-import { untilState } from "./observations.ts";
+import { checked, untilState } from "./observations.ts";
 
 const QUIET = { onError() {} };
 const stopAll = (workers) => Promise.all(workers.map((worker) => worker.stop()));
@@ -40,7 +40,7 @@ Deno.test("a nested failure reaches the root, and only a new name creates a dead
     const worker = queue.process(async (job) => {
       if (job.data === "leaf") return assert(!isBroken, "the leaf broke");
       const below = () => [queue.child(job.data === "root" ? "middle" : "leaf")];
-      const [first] = await job.children("first", below(), { repairable: false });
+      const [first] = checked(await job.children("first", below(), { repairable: false }));
       if (job.data === "middle" && first.state !== "done") throw new PermanentError(first.error);
       if (job.data === "middle") return;
       await job.waitFor("repaired");
@@ -66,7 +66,7 @@ Deno.test("a parent resumes after one child has timed out and another has killed
     for (const _ of [1, 2]) killableWorker(world, "fatal", (_, die) => die());
     const workers = [
       parents.process((job) =>
-        job.children("all", [slow.child(1), fatal.child(1)], { repairable: false })
+        job.children("all", [slow.child(1), fatal.child(1)], { repairable: false }).then(checked)
       ),
       slow.process(() => wait(2_000), { ...QUIET, concurrency: 2 }),
     ];

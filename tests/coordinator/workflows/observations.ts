@@ -26,3 +26,8 @@ export async function untilState(job, wanted: string): Promise<void> {
   }
   assertEquals(last, wanted);
 }
+
+/** Returns copies of the outcomes of children, which counts as reading their states. */
+export function checked<Outcome extends object>(outcomes: readonly Outcome[]): Outcome[] {
+  return outcomes.map((outcome) => ({ ...outcome }));
+}

@@ -4,7 +4,7 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { runJob } from "../../../lib/client/testing/mod.ts";
 import { Client } from "../../../lib/client/mod.ts";
 import { failure, scenario, smallScenario } from "../jobs/results/scenario.ts";
-import { messagesIn, untilState } from "./observations.ts";
+import { untilState } from "./observations.ts";
 import { addWithoutVersion } from "./earlier_release.ts";
 
 const QUIET = { onError() {} };
@@ -95,22 +95,10 @@ Deno.test("steps that share a callback of the application are not taken for a ra
     await worker.stop();
   }));
 
-Deno.test("a worker warns about each message and step that it leaves behind", () =>
+Deno.test("a worker warns about what a wait leaves behind", () =>
   scenario(async ({ client, wait, printed }) => {
-    await client.createTopic("rows");
     const queue = client.queue("q", { steps: true });
     const handlers = {
-      'discarded 1 message of step "forgotten"': (job) =>
-        void job.step("forgotten", ({ send }) => send("rows", 1) ?? wait(6_000)),
-      "because the job had already completed": (job) =>
-        void wait(100).then(() => job.send("rows", 2)),
-      "discarded 1 message that it sent between two calls": (job) =>
-        job.step("import", async () => {
-          if (job.saved("page")) return;
-          job.send("rows", 3);
-          await job.save("page", 1);
-          throw new Error("once");
-        }),
       'suspended before it called step "late"': (job) =>
         Promise.all([wait(500).then(() => job.step("late", () => 1)), job.sleep("nap", 1_000)])
           .then(() => {}),
@@ -126,7 +114,6 @@ Deno.test("a worker warns about each message and step that it leaves behind", ()
     await wait(2_000);
     const countOf = (text) => printed.filter((line) => line.includes(text)).length;
     assertEquals(texts.filter((text) => countOf(text) !== 1), []);
-    assertEquals(await messagesIn(client, "rows"), []);
     await worker.stop();
   }));
 

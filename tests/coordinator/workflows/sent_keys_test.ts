@@ -129,7 +129,7 @@ Deno.test("equal saves send messages without origins, even if they are given one
 Deno.test("origins do not count towards the limit of a job's messages", () =>
   smallScenario(async (context) => {
     const handler = (job) => {
-      for (let at = 0; at < 1_000; at += 1) job.send("bills", "x".repeat(233));
+      for (let at = 0; at < 1_000; at += 1) job.send("bills", "1".repeat(233));
     };
     const expected = [["trilog-sent"], ["trilog-sent"]];
     assertEquals(await headersOfSentJobs(context, handler, 1_000), expected);

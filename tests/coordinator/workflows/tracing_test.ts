@@ -44,7 +44,7 @@ for (const [name, create] of Object.entries(CREATORS)) {
           client.queue(`${prefix}${bytes}`, { steps: true, retries: 0 })
         );
         await targets.counts();
-        const inputs = new Array(20).fill("x".repeat(bytes));
+        const inputs = new Array(20).fill("1".repeat(bytes));
         const worker = parents.process((job) => create(job, targets, inputs));
         await untilState(await parents.add(1), name === "children" ? "suspended" : "done");
         while ((await targets.counts()).ready < inputs.length) await wait(100);

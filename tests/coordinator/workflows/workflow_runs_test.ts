@@ -3,6 +3,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { Client, PermanentError } from "../../../lib/client/mod.ts";
 import { runJob } from "../../../lib/client/testing/mod.ts";
+import { checked } from "./observations.ts";
 
 const client = Client.unconnected({ bootstrap: ["127.0.0.1:1"] });
 const QUICK = { retries: 2 };
@@ -49,7 +50,9 @@ Deno.test("runJob begins with stored failures, and knows which children wait", a
   assertEquals([run.result, run.steps, run.failures.ship.name], [true, {}, "Error"]);
   const orders = client.workflow("orders", QUICK);
   const family = (error) => (job) =>
-    job.parent ? job.step("ship", () => fail(error)) : job.children("all", [orders.child(1)]);
+    job.parent
+      ? job.step("ship", () => fail(error))
+      : job.children("all", [orders.child(1)]).then(checked);
   assertEquals((await runJob(orders, family(new PermanentError("no")), 1)).state, "done");
   assertEquals((await runJob(orders, family(new Error("no")), 1)).state, "suspended");
   assert((await runJob(orders, saga, 1, { failures: { ship: new TypeError() } })).failures.ship);

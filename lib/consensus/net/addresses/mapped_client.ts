@@ -122,7 +122,7 @@ export class MappedRpcClient extends RpcClient {
       if (route !== address && !this.leadsTo(route, address)) {
         throw this.discardRoute(route, address);
       }
-      options.checkLevel?.(level);
+      return options.checkLevel?.(level);
     };
     const isPublic = options.isPublic && route === address;
     return this.callUnchecked(route, method, params, { ...options, checkLevel, isPublic }).catch(

@@ -5,6 +5,7 @@
 
 import { equal } from "@std/assert";
 import { FAILURES_CURSOR } from "../../../../lib/client/workflows/deferred_failures.ts";
+import { SENT_CURSOR } from "../../../../lib/protocol/jobs/library_entries.ts";
 import type { Mistake } from "./mistakes.ts";
 import { flattened, isParallel, isRace, type Part, partsOf, type Program } from "./programs.ts";
 
@@ -74,7 +75,7 @@ class Declined {
 class Expectation {
   readonly steps: Record<string, unknown> = {};
   readonly messages: string[] = [];
-  /** The messages that are sent only if the job is done. */
+  /** The messages that are sent at the next wait, or else only if the job is done. */
   readonly ofAttempt = new Set<string>();
   readonly lines: string[] = [];
 
@@ -114,7 +115,6 @@ class Expectation {
         for (let page = 0; page < part.pages; page += 1) {
           this.lines.push(`${name} page ${page}`);
           if (part.send !== null) this.messages.push(`${name} page ${page}`);
-          if (part.send === "job") this.ofAttempt.add(`${name} page ${page}`);
         }
         return [name, this.steps[name] = part.pages];
       case "sleep":
@@ -290,7 +290,7 @@ function problemOfFailures(
 
 /** Returns how much of a program can be checked, given its mistakes. */
 export function checksOf(mistakes: readonly Mistake[]): "all" | "uninterrupted" | "none" {
-  if (mistakes.some((one) => one !== "refused" && one !== "sendInCursorLoop")) return "none";
+  if (mistakes.some((one) => one !== "refused")) return "none";
   return mistakes.includes("refused") ? "uninterrupted" : "all";
 }
 
@@ -303,7 +303,7 @@ export function problemOf(
 ): string | null {
   if (outcome.unhandled?.length) return `a rejection is unhandled: ${outcome.unhandled[0]}`;
   if (mistakes.includes("refused")) return problemOfRefusal(program, outcome);
-  const { state, error, winners, repeated, warnings, reactions, delays } = outcome;
+  const { state, error, winners, repeated, reactions, delays } = outcome;
   const kind = interruption?.kind;
   if (kind === "rollback") {
     if (reactions.includes("written")) return "the job goes on without its failed step";
@@ -337,17 +337,17 @@ export function problemOf(
   const changed = Object.entries(winners).find(([, { length }]) => length > 1);
   if (changed) return `race ${changed[0]} was won by ${changed[1].join(" and by ")}`;
   if (repeated.length > 0 && kind !== "stop") return `step ${repeated} ran twice`;
-  const { [INSERTED_WAIT]: _, [FAILURES_CURSOR]: _cursor, ...steps } = outcome.steps;
-  const mayLackPages = mistakes.includes("sendInCursorLoop") &&
-    warnings.some((line) => line.includes("between two calls of job.save"));
-  const compared = (all: string[]) =>
-    all.filter((one) => !mayLackPages || !one.includes(" page ")).toSorted();
+  const { [INSERTED_WAIT]: _, [FAILURES_CURSOR]: _cursor, [SENT_CURSOR]: sentAt, ...steps } =
+    outcome.steps;
+  // Only the order of a dying job's branches decides whether a wait has followed a message.
+  const isUnsent = (one: string) =>
+    dies && expectation.ofAttempt.has(one) && !(sentAt && outcome.messages.includes(one));
   const pairs = {
     result: [outcome.result, dies ? null : result],
     steps: [steps, expectation.steps],
     messages: [
-      compared(outcome.messages),
-      compared(expectation.messages.filter((one) => !dies || !expectation.ofAttempt.has(one))),
+      outcome.messages.toSorted(),
+      expectation.messages.filter((one) => !isUnsent(one)).toSorted(),
     ],
   };
   for (const [what, pair] of Object.entries(pairs)) {

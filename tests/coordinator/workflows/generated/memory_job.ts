@@ -130,6 +130,7 @@ export class MemoryJob {
       warn: (line) => this.warnings.push(line),
       versioned: { version: 0, needsVersion: false, restarts: 0, openWaits: this.record.openWaits },
       workerVersion: 1,
+      guardsLibraryEntries: true,
     }, this.record.delivered);
     runnerOf({}, (view) => this.interpreter.handle(view))(job)
       .then(

@@ -4,7 +4,7 @@ import { flattened, isParallel, isRace, type Part, partsOf } from "./programs.ts
 
 export const MISTAKES = {
   refused: "a call that the library refuses",
-  sendInCursorLoop: "job.send between two saves",
+  sendBesideCursorLoop: "job.send in parallel with a loop that saves a cursor",
   sendBehindLimiter: "job.send behind a limiter, beside other steps",
 } as const;
 export type Mistake = keyof typeof MISTAKES;
@@ -16,6 +16,14 @@ function has(part: Part, matches: (part: Part) => boolean): boolean {
 function sendsBehindLimiter(part: Part): boolean {
   return (part.kind === "send" || part.kind === "step" && part.send === "job") &&
     part.detour !== null;
+}
+
+function isLoop({ kind }: Part): boolean {
+  return kind === "cursor";
+}
+
+function sendsOutsideSteps(part: Part): boolean {
+  return part.kind === "send" || (part.kind === "cursor" && part.send === "job");
 }
 
 function hasInOrder(parts: Part[], first, second): boolean {
@@ -30,7 +38,9 @@ function mistakesAt(part: Part): Mistake[] {
   const rounds = part.kind === "loop" ? [...parts, ...parts] : parts;
   const found: Record<Mistake, boolean> = {
     refused: part.kind === "refused",
-    sendInCursorLoop: part.kind === "cursor" && part.send === "job",
+    sendBesideCursorLoop: isParallel(part) &&
+      (hasInOrder(parts, isLoop, sendsOutsideSteps) ||
+        hasInOrder(parts, sendsOutsideSteps, isLoop)),
     // The losers of a race are still running when the next part begins.
     sendBehindLimiter: isParallel(part) && has(part, sendsBehindLimiter) ||
       hasInOrder(rounds, isRace, sendsBehindLimiter),

@@ -99,7 +99,7 @@ export const inTypeScript: Library = {
     const message = { ...MESSAGE, ...delivery, value: utf8(delivery.input) };
     const job = new Job(message, context, end, () => {}, logs);
     const host = { ...delivery, clock, job, workerVersion: release.version, store, warn() {} };
-    job.steps = new JobSteps(host, delivery.steps);
+    job.steps = new JobSteps({ ...host, guardsLibraryEntries: true }, delivery.steps);
     const handler = handlerOf(release, clock, observer.note);
     withoutContext(() =>
       startHandler({ name: "q", declared: declarationOf(release), handler }, job)

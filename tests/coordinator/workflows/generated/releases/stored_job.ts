@@ -76,7 +76,7 @@ export class StoredJob {
   /** Returns what a worker of this version receives, or null if the job is postponed. */
   deliver(version: number) {
     const { record, machine, owner, offset, nowMs } = this;
-    const worker = { version, knowsFailures: true, knowsSteps: true };
+    const worker = { version, knowsFailures: true, knowsSteps: true, knowsLibraryEntries: true };
     const round = { nowMs, changes: { add() {} } };
     const message = { offset, key: null, headers: [] };
     if (new PostponedJobs(machine).postpone(worker, owner, message, round)) return null;
