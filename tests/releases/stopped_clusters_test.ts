@@ -197,13 +197,18 @@ Deno.test(
   withRelease(LEVEL_1_RELEASE, async (harness, program, present) => {
     const cluster = await startQueue(harness, COORDINATOR_TOPIC);
     await cluster.runOk(["topic", "create", "other"]);
+    // Without the managers, the brokers know only the partitions that they have stored.
+    await cluster.runOk(["produce", "other"], "1\n");
     await cluster.kill(...cluster.servers);
     const [topic, at] = [`renamed.${COORDINATOR_TOPIC}`, ["--bootstrap", cluster.bootstrap]];
     // The brokers raise their other partition, and stop before any manager has told them the name.
     for (const { args } of cluster.brokers) await program.serve(args);
     await eventually("the raise", async () => {
-      const { stdout } = await program.run(["inspect", join(cluster.data, "b1"), "--json"]);
-      return stdout.includes(`"level":${SERVED_LEVEL}`);
+      for (const { id } of cluster.brokers) {
+        const { stdout } = await program.run(["inspect", join(cluster.data, id), "--json"]);
+        if (stdout.includes(`"level":${SERVED_LEVEL}`)) return true;
+      }
+      return false;
     });
     await program.stop();
     for (const round of [0, 1]) {
