@@ -17,6 +17,7 @@ import { SERVER_COMMANDS } from "./operator/servers.ts";
 import { TOPIC_COMMANDS } from "./operator/topics.ts";
 import type { AnyAction, AnyWorkload } from "./workload.ts";
 import { agents } from "./workloads/agents/mod.ts";
+import { approvals } from "./workloads/approvals/mod.ts";
 import { carts } from "./workloads/carts/mod.ts";
 import { events } from "./workloads/events/mod.ts";
 import { growth } from "./workloads/growth.ts";
@@ -72,6 +73,7 @@ export const WORKLOADS: readonly AnyWorkload[] = [
   workflows,
   reversals,
   carts,
+  approvals,
   growth,
   replicas,
   room,

@@ -120,7 +120,11 @@ export class RunningCarts implements RunningWorkload {
     const order = ledger.orders[index];
     const cart = ledger.cartOf(order, job.address);
     ledger.noteRun(cart);
-    const options = { signals: ["item"], timeoutMs: order.idleMs, refuseLate: true };
+    const options = {
+      signals: ["item"],
+      timeoutMs: order.idleMs,
+      ...order.idleMs === 0 && { refuseLate: true },
+    };
     for (let count = 0;; count += 1) {
       const item = await job.waitFor<number>(`item ${count}`, options);
       if (item === null) break;
