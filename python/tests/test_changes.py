@@ -1,4 +1,4 @@
-"""These tests check that a typed value arrives equal, or that its sender is told why not."""
+"""These tests check that a typed value arrives equal, or is refused."""
 
 import enum
 import itertools
@@ -144,18 +144,19 @@ def generated_model(rng, depth=0):
     return model, model(**given), is_lossy
 
 
-def test_a_generated_model_arrives_equal_or_its_sender_is_told(caplog):
+def test_a_generated_model_arrives_equal_or_is_refused(caplog):
     lossy = 0
     for seed in range(150):
         model, value, is_lossy = generated_model(random.Random(seed))
-        caplog.clear()
-        arrived = sent_through(model, value)
-        assert (arrived != [value] * 3, len(caplog.records)) == (is_lossy, is_lossy), seed
         if is_lossy:
             lossy += 1
             with fails_with("invalid_argument", r"the value\.\w+.* would arrive"):
-                queue_of(input=model, strict_values=True).child(value)
+                sent_through(model, value)
+            assert sent_through(model, value, strict_values=False) != [value] * 3, seed
+        else:
+            assert sent_through(model, value) == [value] * 3, seed
     assert 10 < lossy < 75
+    assert caplog.messages == []
 
 
 def test_the_json_of_a_model_keeps_its_serialization_aliases():
@@ -164,15 +165,14 @@ def test_the_json_of_a_model_keeps_its_serialization_aliases():
     assert _json.convert(Purge, {"dry_run": True, "dryRun": False}, "read").dry_run
 
 
-def test_a_change_is_reported_once_and_without_its_content(caplog):
+def test_a_refusal_names_the_field_without_its_content():
     queue = queue_of(input=list[Price])
     queue.child([{"cents": "9.99"}])
-    assert caplog.messages == []
-    queue.child([Price(cents="9.99")])
-    queue.child([Price(cents=0), Price(cents="9.99")])
-    [message] = caplog.messages
-    assert "the value[0].cents would arrive changed" in message
-    assert "999" not in message.replace(queue.name, "")
+    with pytest.raises(
+        trilog.TrilogError, match=r"value\[1\].cents would arrive changed"
+    ) as raised:
+        queue.child([Price(cents=0), Price(cents="9.99")])
+    assert "999" not in str(raised.value).replace(queue.name, "")
 
 
 @pytest.mark.parametrize(
@@ -184,28 +184,20 @@ def test_a_change_is_reported_once_and_without_its_content(caplog):
         lambda name: enum.IntEnum(name, {"ONE": 1})(1),
     ],
 )
-def test_the_sender_is_told_if_a_union_yields_another_class(declare, caplog):
+def test_a_value_is_refused_if_a_union_yields_another_class(declare):
     created, deleted = declare("Created"), declare("Deleted")
     kind = list[type(created) | type(deleted)]
-    sent_through(kind, [created])
-    assert caplog.messages == []
-    assert {type(one) for [one] in sent_through(kind, [deleted])} == {type(created)}
-    [message] = caplog.messages
-    assert "the value[0] would arrive as Created instead of Deleted" in message
-    strict = queue_of(input=kind, strict_values=True)
-    if created == deleted:
-        strict.child([deleted])
-        assert "as Created instead of Deleted" in caplog.messages[1]
-    else:
-        with fails_with("invalid_argument", "as Created instead of Deleted"):
-            strict.child([deleted])
+    assert sent_through(kind, [created]) == [[created]] * 3
+    with fails_with("invalid_argument", r"value\[0\] would arrive as Created instead of Deleted"):
+        sent_through(kind, [deleted])
+    arrived = sent_through(kind, [deleted], strict_values=False)
+    assert {type(one) for [one] in arrived} == {type(created)}
 
 
-def test_an_equal_value_of_another_class_neither_causes_nor_hides_a_refusal():
-    declared, sent = (enum.IntEnum(name, {"ONE": 1}) for name in ("Declared", "Sent"))
-    queue_of(input=tuple[declared, timedelta]).child((sent(1), timedelta(1)))
-    with fails_with("invalid_argument", "as list instead of tuple"):
-        queue_of(input=tuple[declared, Any], strict_values=True).child((sent(1), (2,)))
+def test_a_declared_input_does_not_restrict_the_steps_without_a_type():
+    queue = queue_of(input=int)
+    queue.handler(lambda job: job.step("pair", lambda _: (1, 2)))
+    assert run_job(queue, 1).result == [1, 2]
 
 
 @dataclass
@@ -255,11 +247,12 @@ def test_a_secret_is_refused_as_an_input(kind):
         queue_of(input=kind).child([Login(token="s3cret")])
 
 
-def test_a_secret_in_a_result_causes_a_warning_and_a_revealed_one_arrives(caplog):
+def test_a_secret_in_a_result_is_not_stored_and_a_revealed_one_arrives():
     queue = queue_of()
     queue.handler(lambda _: Login(token="s3cret"))
-    assert run_job(queue, None).state == "done"
-    assert "value.token is a secret" in caplog.text
+    run = run_job(queue, None)
+    assert (run.state, run.result) == ("done", None)
+    assert "value.token is a secret" in str(run.errors[0])
     model = create_model("Open", token=(Revealed, ...))
     assert sent_through(model, model(token="s3cret")) == [model(token="s3cret")] * 3
 

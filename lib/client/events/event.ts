@@ -204,7 +204,13 @@ export class EventTopic<Input = unknown, Data = Stored<Input>> {
   /** Creates what is missing and what the user may create. Returns false if the topic was refused. */
   private async prepare(): Promise<boolean> {
     const isCreated = await (this.topicCreation ??= this.createTopicIfAllowed());
-    await Promise.all(Array.from(this.subscriptions.values(), (setup) => setup.create()));
+    await Promise.all(Array.from(this.subscriptions.values(), (setup) => setup.create()))
+      .catch((thrown) => {
+        // No subscription can exist without the topic, so the user needs to hear of that first.
+        if (isCreated || toTrilogError(thrown).code !== "not_authorized") throw thrown;
+        this.topicCreation = null;
+        throw missingTopicError(`event ${this.name}`, this.name, thrown);
+      });
     return isCreated;
   }
 

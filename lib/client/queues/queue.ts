@@ -7,6 +7,7 @@ import { ChildJob } from "../workflows/child_job.ts";
 import type { Deadline } from "../connection/deadline.ts";
 import { endingAt, limitedOf } from "../connection/request_limit.ts";
 import { callDeadlineOf, splitOptions } from "../jobs/call_deadlines.ts";
+import { requireEffectiveOptions } from "../jobs/defeated_options.ts";
 import { encodeJob } from "../jobs/enqueue.ts";
 import type { DeadlineOptions, EnqueueOptions } from "../jobs/enqueue_options.ts";
 import { parseJobAddress } from "../../protocol/jobs/job_address.ts";
@@ -60,6 +61,7 @@ export class Queue<
           definition,
           SCHEDULE_OPTION_NAMES.map((one) => one === "value" ? "data" : one),
         );
+        requireEffectiveOptions(name, options, definition);
         const value = await this.encode(data, `set schedule ${schedule} with this input`);
         return typed(await this.withQueue(() => schedules.set(schedule, { ...definition, value })));
       },
@@ -102,6 +104,7 @@ export class Queue<
     options: EnqueueOptions,
     deadline: Deadline | undefined,
   ): Promise<AddedJob<Result>> {
+    requireEffectiveOptions(this.name, this.options, options);
     const value = await this.encode(data, "add a job with this input", deadline);
     let storedIn = this.client;
     const { address, duplicate } = await this.withQueue((pinned) => {
@@ -164,6 +167,7 @@ export class Queue<
     const nowMs = this.client.clock.wallMs();
     const encoded = await Promise.all(
       jobs.map(async ({ data, ...options }, at) => {
+        requireEffectiveOptions(topic, this.options, options);
         const text = rows
           ? jsonOf(data, "the job") ?? ""
           : await this.encode(data, `add the job at index ${at}`, deadline);
@@ -190,6 +194,8 @@ export class Queue<
   /** Describes a job of this queue for `job.children`. */
   child(data: Input, options: SendOptions = {}): ChildJob<Result> {
     const { name: queue, setup, options: { output } } = this;
+    // A child is never dropped as a duplicate, so its id does no harm.
+    requireEffectiveOptions(queue, this.options, { priority: options?.priority });
     const encode = () => this.encode(data, `create a child in queue ${queue} with this input`);
     const create = () => setup.create();
     const reset = () => setup.reset();

@@ -3,6 +3,7 @@
 import { isError, TrilogError } from "../../base/errors.ts";
 import { visible } from "../../base/text/visible.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
+import { requireEffectiveOptions } from "../jobs/defeated_options.ts";
 import { encodeJob } from "../jobs/enqueue.ts";
 import { jsonOf, parsedJson, validated } from "../jobs/job_json.ts";
 import {
@@ -76,6 +77,7 @@ export async function runJob<Input, Output, Data, Result>(
     })),
     handlers: new Map(Object.entries({ [name]: handler, ...children })) as Surroundings["handlers"],
   };
+  requireEffectiveOptions(name, declared, addOptions);
   const { message } = encodeJob(text ?? "", addOptions, systemClock.wallMs());
   const job = new LocalJob(surroundings, { name, topic, declared, handler } as LocalQueue, message);
   if (version !== undefined) {

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, NotRequired, Protocol, TypedD
 from ._attempt_log import AttemptLog, Line
 from ._definition import Definition, topic_exists
 from ._errors import PermanentError, TrilogError
+from ._expiry import expiry_of
 from ._holds import Hold, RecordMatch
 from ._invalid_input import InvalidInputGrace
 from ._options import Fields
@@ -103,6 +104,7 @@ class Attempt:
         self.is_last: bool = job["last_attempt"]
         store = reporter.report_line if terms.get("keeps_logs") else None
         self.log = AttemptLog(job["address"], store, terms.get("cluster"))
+        self.expires_at = expiry_of(job)
         self.started_at = 0.0
         #: The time from which the timeout counts.
         self.timed_from = 0.0

@@ -59,6 +59,7 @@ class _Schedules:
         if not (isinstance(cron, str) if more.get("every") is None else cron is None):
             reason = 'give a cron expression, such as "*/5 * * * *", or else the option every'
             raise invalid(f"set schedule {name}", reason)
+        self._queue.require_effective(more)
         text = self._queue.encode(data, f"set schedule {name} with this input")
         if self._queue.check_schedule is not None:
             self._queue.check_schedule(name, text)

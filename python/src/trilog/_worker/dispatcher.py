@@ -127,6 +127,7 @@ class Dispatcher:
 
     def next(self) -> Attempt | None:
         """Gives a free slot to an attempt. Its runner must call `begin`, and always `finish`."""
+        self._release_expired()
         with self._lock:
             while self._waiting and self._slots.has_room:
                 if self._lifetime.is_over:
@@ -138,6 +139,15 @@ class Dispatcher:
                     attempt.slot_owner = self
                     return attempt
         return None
+
+    def _release_expired(self) -> None:
+        """Releases the next jobs if they have expired here, so that the cluster discards them."""
+        expired = []
+        with self._lock:
+            while self._waiting and self._waiting[0].expires_at <= monotonic():
+                expired.append(self._waiting.popleft())
+        for attempt in expired:
+            attempt.end("release", AT_ONCE, ended_error())
 
     def vacate_slot(self, attempt: Attempt) -> None:
         with self._slots_changing():

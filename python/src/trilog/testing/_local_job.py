@@ -19,6 +19,7 @@ from .._errors import TrilogError, awaiting_repair, invalid
 from .._holds import RESULTS_STEP_PREFIX, is_entry_of_handler
 from .._json import convert, dumps
 from .._options import Fields
+from .._returned import refusal_of_result
 from .._steps import failure_codes, sent_messages, step_key
 from .._steps.failed_steps import step_error_of
 from .._steps.messages import SENT_HEADER
@@ -150,7 +151,9 @@ class LocalJob(LocalReporter):
                 self.send(fields.get("messages", []))
                 self._outcome = {"result": fields.get("result")}
                 self.run.state = "done"
-                if delivery.needs_result:
+                if refusal := refusal_of_result(fields.get("result"), self._job["address"]):
+                    self.run.errors.append(refusal)
+                elif delivery.needs_result:
                     action = "use the result of the job"
                     self.run.result = convert(self.queue.output, fields.get("result"), action)
                 return

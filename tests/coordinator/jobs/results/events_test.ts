@@ -2,7 +2,6 @@
 
 import { assertEquals, assertNotEquals, assertThrows } from "@std/assert";
 import { Client } from "../../../../lib/client/mod.ts";
-import { forgetWarnings } from "../../../../lib/client/warnings.ts";
 import { workMethod } from "../../../../lib/protocol/mod.ts";
 import { runJob } from "../../../../lib/client/testing/mod.ts";
 import { SecuredCluster } from "../../../protocol/access/secured_cluster.ts";
@@ -156,16 +155,17 @@ Deno.test("names that would collide with queues are refused", () =>
     await failure(resize.subscription("a").create(), "invalid_argument", "a queue has this name");
   }));
 
-Deno.test("create reports a missing permission for a subscription, and publish ignores it", () =>
+Deno.test("create and publish report a missing permission for a subscription", () =>
   SecuredCluster.run(async (cluster) => {
     const web = (await cluster.addUser("web", "produce paid")).client.event("paid");
     web.subscription("receipt");
     await failure(web.publish(1), "no_such_topic", "Run trilog topic create paid --until-done");
     await cluster.root.client.event("paid").create();
     await failure(web.create(), "not_authorized");
-    assertEquals((await web.publish(1)).address, "paid/0/0");
+    await failure(web.publish(1), "not_authorized", "so it would miss events");
     const { client } = await cluster.addUser("mailer", "consume paid");
     await client.event("paid").subscription("receipt", { history: false }).create();
+    assertEquals((await web.publish(1)).address, "paid/0/0");
     assertEquals((await client.jobs("paid.receipt").describe()).topics, ["paid"]);
     await cluster.root.client.event("paid").subscription("stock", { history: true }).create();
     const stock = (await cluster.addUser("owner", "admin paid")).client.event("paid")
@@ -174,28 +174,20 @@ Deno.test("create reports a missing permission for a subscription, and publish i
     await failure(stock.delete(), "outcome_unknown", advice);
   }));
 
-Deno.test("publish warns about a missing subscription that it may not create", () =>
+Deno.test("publish fails only for a missing subscription that would miss the event", () =>
   SecuredCluster.run(async (cluster) => {
     await cluster.root.client.event("paid").subscription("present").create();
-    const [lines, original] = [[], console.error];
-    forgetWarnings();
-    console.error = (line) => lines.push(line);
-    try {
-      const users = { blind: ["produce paid"], web: ["produce paid", "inspect paid"] };
-      for (const [user, grants] of Object.entries(users)) {
-        const paid = (await cluster.addUser(user, ...grants)).client.event("paid");
-        paid.subscription("present");
-        paid.subscription("early", { from: "earliest" });
-        paid.subscription("receipt");
-        await paid.publish(1);
-        await paid.publish(2);
+    const users = { blind: ["produce paid"], web: ["produce paid", "inspect paid"] };
+    for (const [at, [user, grants]] of Object.entries(users).entries()) {
+      const paid = (await cluster.addUser(user, ...grants)).client.event("paid");
+      paid.subscription("present");
+      paid.subscription("early", { from: "earliest" });
+      assertEquals((await paid.publish(1)).address, `paid/0/${at}`);
+      paid.subscription("receipt");
+      for (const data of [2, 3]) {
+        await failure(paid.publish(data), "not_authorized", "paid.receipt: it does not exist");
       }
-    } finally {
-      console.error = original;
     }
-    assertEquals(lines.map((line) => /Subscription (\S+) does not exist/.exec(line)?.[1]), [
-      "paid.receipt",
-    ]);
   }));
 
 Deno.test("runJob runs the handler of a subscription with its event's validator", async () => {
