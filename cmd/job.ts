@@ -174,13 +174,10 @@ const rerun = defineCommand({
 const cancel = defineCommand({
   name: "cancel",
   summary: "cancel jobs, so that they count as finished and do not run",
-  details: "If a running job whose worker has a version has begun a step or passed a wait,\n" +
-    "it is marked as cancelling, and ends once its running steps are stored or have\n" +
-    "timed out. Its clean-up messages, and a new job with its id, wait for that.\n" +
-    "Any other running job is aborted when its worker next renews the job's lease, and\n" +
-    "so is any job with --force. A queue with the setting --ordered refuses to abort jobs.\n" +
-    "After you cancel a job with --id, a new job can be enqueued with the same id. Any\n" +
-    "other cancellation keeps the id in use, unless you add --free-id.\n" +
+  details: "A cancelled job ends when its running handler or step, and its running children,\n" +
+    "have ended. Its clean-up messages, and a new job with its id, wait for that.\n" +
+    "With --force it ends at once, which an ordered queue refuses for a running job.\n" +
+    "New jobs can use the ids of the cancelled ones, unless you add --keep-id.\n" +
     "If the command is interrupted, run it again.",
   examples: [
     "trilog job cancel senders --id welcome-42",

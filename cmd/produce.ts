@@ -22,12 +22,13 @@ export const command = defineCommand({
     "with a warning.\n" +
     "\n" +
     "With --input jobs, each line is a JSON object with any JSON value as its value.\n" +
-    "It may have key, headers, id, priority, delay, at, ttl and uniqueFor, whose\n" +
+    "It may have key, headers, id, priority, delay, at, ttl, uniqueFor and singleton, whose\n" +
     "defaults are the flags. Other fields are refused.",
   examples: [
     "cat access.log | trilog produce logs",
     "echo reminder | trilog produce mails --delay 1h --ttl 1d",
     "echo ann@example.com | trilog produce mails --id welcome-42 --priority high",
+    "echo 42 | trilog produce thumbnails --id photo-42 --singleton replace",
     "trilog produce orders --key-separator : --compression gzip < orders.txt",
     "trilog produce orders --header source=web --header trace=4bf92f < orders.txt",
     "trilog consume orders --json | trilog produce copy --input json",

@@ -11,6 +11,7 @@
 
 import * as t from "../base/encoding/codec.ts";
 import { isErrorCode, TrilogError } from "../base/errors.ts";
+import { SINGLETON_JOBS_LEVEL } from "../base/levels.ts";
 import {
   BACKDATED_STATE_LEVEL,
   COMPACTION_LEVEL,
@@ -219,6 +220,15 @@ const definitions = {
     isHeld: t.since(WORKFLOWS_LEVEL, t.flag, false),
     /** Whether another copy of the request may follow, so that the answer "duplicate" is stored. */
     isRetry: t.since(LATE_COPIES_LEVEL, t.flag, false),
+    /**
+     * Is set if the request repeats an append that was a duplicate. The batch may then be sealed, and
+     * it takes the id if that still names the message at `holder`.
+     */
+    takeover: t.since(
+      SINGLETON_JOBS_LEVEL,
+      t.nullable(t.record({ holder: t.nullable(t.whole) })),
+      null,
+    ),
   }, JOB_IDS_LEVEL),
   /**
    * Does the work of one `append_unique` for each message of a batch, and is refused as a whole unless

@@ -152,8 +152,8 @@ export class IdTable {
   rememberKey(key: string, offset: number, expiresAtMs: LogMs, timeMs: LogMs): void {
     // Removing more ids than are added lets the table shrink after a burst.
     this.removeExpired(timeMs, 4);
-    const expired = this.ids.get(key);
-    if (expired !== undefined) this.remove(expired);
+    const earlier = this.ids.get(key);
+    if (earlier !== undefined) this.remove(earlier);
     this.add({ key, offset, expiresAtMs });
   }
 

@@ -62,7 +62,8 @@ import {
   compactedBatchOf,
 } from "./compacted_batches.ts";
 import { type ActiveProducer, ProducerTable } from "./producers.ts";
-import { duplicateLimitsOf, type RememberedRequest, RequestTable } from "./requests.ts";
+import { isSealed } from "../protocol/jobs/singletons.ts";
+import { duplicateLimitsOf, type RememberedRequest, RequestTable, twinOf } from "./requests.ts";
 import { TimeIndex } from "./time_index.ts";
 import { Transactions } from "./transactions.ts";
 import {
@@ -107,12 +108,15 @@ interface BatchContext extends ApplyContext {
   readonly isLarge?: true;
   /** Whether an unknown Kafka producer may start with this batch, whatever its sequence number. */
   readonly mayResume?: true;
+  /** Whether the leader may have sealed the batch (see `../protocol/jobs/singletons.ts`). */
+  readonly maySeal?: true;
 }
 
 type SingleEntryCommand = Exclude<PartitionCommand, { kind: "piece" | "large_batch" }>;
 
-function headerOf(batch: Uint8Array, { isLarge }: BatchContext): BatchHeader {
-  return isLarge ? readDetachedHeader(batch) : readBatchHeader(batch);
+function headerOf(batch: Uint8Array, { isLarge, maySeal }: BatchContext): BatchHeader {
+  const header = isLarge ? readDetachedHeader(batch) : readBatchHeader(batch);
+  return maySeal && isSealed(header) ? { ...header, producerEpoch: 0 } : header;
 }
 
 function idExpiryOf(timeMs: number, dueAtMs: number, uniqueForMs: number, isHeld: boolean): number {
@@ -630,21 +634,31 @@ export class PartitionMachine implements StateMachine {
     return { baseOffset, timeMs, duplicate: false };
   }
 
-  private appendUnique(command: CommandOf<"append_unique">, context: ApplyContext): ProduceResult {
-    const { batch, idHash, dueAtMs, uniqueForMs } = command;
+  /** Returns whether a takeover is a retry whose answer is stored. */
+  hasAnsweredTakeover(producerId: number): boolean {
+    return this.duplicates.find(twinOf(producerId)) !== undefined ||
+      (this.senders.requests instanceof RequestTable &&
+        this.senders.requests.find(producerId) !== undefined);
+  }
+
+  private appendUnique(command: CommandOf<"append_unique">, given: BatchContext): ProduceResult {
+    const { batch, idHash, dueAtMs, uniqueForMs, takeover } = command;
+    const context = takeover === null ? given : { ...given, maySeal: true as const };
     const { timeMs } = context;
     const header = headerOf(batch, context);
+    // The first append of a takeover's request may have stored its own answer "duplicate".
+    const producerId = takeover === null ? header.producerId : twinOf(header.producerId);
     // A retry is recognised first, because its id may have expired or been forgotten meanwhile.
-    const answered = this.duplicates.find(header.producerId);
+    const answered = this.duplicates.find(producerId);
     if (answered !== undefined) return { ...answered, duplicate: true };
     // `append` checks the capacity for a new batch, and a duplicate needs no capacity.
     const original = this.originalOf(header, timeMs, levelOf(context) < LATE_COPIES_LEVEL);
     if (original !== null) return { ...original, duplicate: false };
     const existing = this.ids.find(idHash, timeMs);
-    if (existing !== null) {
+    if (existing !== null && existing.offset !== takeover?.holder) {
       const isStored = command.isRetry && header.producerId !== NO_PRODUCER &&
         this.duplicates.hasCapacity(timeMs);
-      if (isStored) this.duplicates.accept(header, existing.offset, timeMs);
+      if (isStored) this.duplicates.accept({ producerId }, existing.offset, timeMs);
       return { baseOffset: existing.offset, timeMs, duplicate: true };
     }
     this.ids.requireCapacity(idHash, timeMs);

@@ -40,6 +40,12 @@ export function duplicateLimitsOf(serverLimits: ServerLimits): ServerLimits {
   return { ...serverLimits, partitionRequestsBytes };
 }
 
+/** Returns a second producer id for a request, which is as unlikely to collide as its own. */
+export function twinOf(producerId: number): number {
+  const half = FIRST_SINGLE_BATCH_PRODUCER_ID / 2;
+  return producerId + (producerId - FIRST_SINGLE_BATCH_PRODUCER_ID < half ? half : -half);
+}
+
 export class RequestTable {
   /** The requests, keyed by producer id minus `FIRST_SINGLE_BATCH_PRODUCER_ID`. */
   private readonly requests: RecentRequests<number, RememberedRequest>;

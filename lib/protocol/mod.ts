@@ -20,6 +20,7 @@ export * from "./jobs/dead_letters.ts";
 export * from "./jobs/delays.ts";
 export * from "./jobs/job_history.ts";
 export * from "./jobs/job_ids.ts";
+export { idHolderMethod, succeedJobMethod, takeIdMethod } from "./jobs/singletons.ts";
 export * from "./jobs/job_keys.ts";
 export * from "./jobs/job_messages.ts";
 export * from "./jobs/job_results.ts";

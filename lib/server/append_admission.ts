@@ -2,14 +2,14 @@
 
 import type { Packable } from "../base/encoding/msgpack.ts";
 import type { ServerProcess } from "../consensus/multiraft/process.ts";
-import { appendUniqueMethod, produceMethod } from "../protocol/mod.ts";
+import { appendUniqueMethod, produceMethod, takeIdMethod } from "../protocol/mod.ts";
 
 /** The name under which the HTTP API of every release connects to the brokers. */
 export const HTTP_CLIENT_NAME = "http";
 
 /** Call it after the broker has registered its handlers. */
 export function queueClientAppends({ rpc, appends }: ServerProcess): void {
-  for (const { name } of [produceMethod, appendUniqueMethod]) {
+  for (const { name } of [produceMethod, appendUniqueMethod, takeIdMethod]) {
     const handler = rpc.handler(name, { kind: "peer" });
     rpc.handle(name, (params, call) => {
       // A server appends what it has admitted already, or what running jobs need to finish.

@@ -11,8 +11,10 @@ import {
   findIdMethod,
   forgetIdsMethod,
   produceMethod,
+  takeIdMethod,
 } from "../../protocol/mod.ts";
 import { ServedReplica } from "../../partition/replica/served_replica.ts";
+import { IdTakeovers } from "../produce/id_takeovers.ts";
 import { appendOutbox } from "../produce/outbox_appends.ts";
 import { produce } from "../produce/producing.ts";
 import { ServedPartition } from "../served_partition.ts";
@@ -65,6 +67,11 @@ export function serveJobIds(context: HandlerContext): void {
   router.handle(appendUniqueMethod, "produce", (partition, request, call) => {
     call.received.discountStall(partition.leaderSinceMs);
     return metrics.recordProduce(request.batch, jobIds.append(partition, request, call));
+  });
+  const takeovers = new IdTakeovers(context.coordinatorLink, context.access);
+  router.handle(takeIdMethod, "produce", (partition, request, call) => {
+    call.received.discountStall(partition.leaderSinceMs);
+    return metrics.recordProduce(request.batch, takeovers.take(partition, request, call));
   });
   router.handle(findIdMethod, "inspect", jobIds.find.bind(jobIds));
   router.handle(forgetIdsMethod, "consume", jobIds.forget.bind(jobIds));

@@ -13,7 +13,7 @@ export function lifetimeFields(lifetime: ShownLifetime): [string, string | null]
   return [
     ["version", versionText(lifetime)],
     ["restarts", restarts > 0 ? groupedNumber(restarts) : null],
-    ["cancel", isCancelling ? "pending, until its running steps are stored" : null],
+    ["cancel", isCancelling ? "pending, until its handler and its children have ended" : null],
     ["clean-up", isCleanedUp ? "sent at its death, so the job cannot be retried" : null],
     ...[...receivers].map(([receiver, { length }]): [string, string] => [
       "at end",

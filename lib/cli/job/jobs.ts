@@ -103,8 +103,8 @@ export const retryFlags = {
 } as const;
 
 const idOutcomeFlags = {
-  freeId: { type: "boolean", help: "let new jobs use the ids; this is the default with --id" },
-  keepId: { type: "boolean", help: "keep the ids in use; this is the default without --id" },
+  freeId: { type: "boolean", help: "let new jobs use the ids, which is the default" },
+  keepId: { type: "boolean", help: "keep the ids in use, so that duplicates are still dropped" },
   freeFinishedId: { type: "boolean", help: "with --id, free it even if the job is finished" },
 } as const;
 
@@ -378,8 +378,8 @@ function changeLines(
   const freed = showsIds ? ` and freed ${counted(freedIds, "id")}` : "";
   const done = `${verb} ${counted(count - cancelling, "job")}${freed}`;
   if (cancelling === 0) return [done];
-  const marked = `marked ${counted(cancelling, "running job")} as cancelling, until the running ` +
-    "steps are stored. To cancel at once, add --force";
+  const marked = `marked ${counted(cancelling, "job")} as cancelling, until the running handlers ` +
+    "and children have ended. To cancel at once, add --force";
   return count > cancelling || showsIds ? [done, marked] : [marked];
 }
 

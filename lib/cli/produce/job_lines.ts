@@ -21,12 +21,24 @@ import { receiptLine } from "../verify/receipts.ts";
 import { decodeLine, objectOf, type Schedule } from "./message_readers.ts";
 
 const BODIES = ["value", "text"];
-const FIELDS = [...BODIES, "key", "headers", "id", "priority", "delay", "at", "ttl", "uniqueFor"];
+const FIELDS = [
+  ...BODIES,
+  "key",
+  "headers",
+  "id",
+  "priority",
+  "delay",
+  "at",
+  "ttl",
+  "uniqueFor",
+  "singleton",
+];
 
 /** What the flags set for the jobs that do not say otherwise. */
 export interface JobDefaults extends Schedule {
   readonly headers: readonly OutgoingHeader[];
   readonly uniqueForMs: number | undefined;
+  readonly singleton?: EnqueueOptions["singleton"];
 }
 
 /** Returns the job of a line, or null for a blank line. Throws `invalid_argument`. */
@@ -51,6 +63,7 @@ export function readJob(line: Uint8Array, defaults: JobDefaults, nowMs: number):
   if (!("timeMs" in time)) throw invalid(`its time ${time.fault}`);
   const options = {
     id,
+    singleton: fields.singleton ?? (id === undefined ? undefined : defaults.singleton),
     key: fields.key,
     headers: [...headerList((fields.headers ?? []) as OutgoingHeader[]), ...defaults.headers],
     priority: fields.priority ?? defaults.priority,

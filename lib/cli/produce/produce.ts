@@ -3,6 +3,7 @@
  * acknowledgements.
  */
 
+import { SINGLETON_MODES } from "../../protocol/jobs/singletons.ts";
 import { unlessAborted } from "../../base/async/abort.ts";
 import { utf8 } from "../../base/encoding/bytes.ts";
 import { type Clock, sleep } from "../../base/time/clock.ts";
@@ -75,6 +76,11 @@ export const produceFlags = {
   id: {
     type: "string",
     help: "send a single line as a job with this id, unless the topic remembers the id",
+  },
+  singleton: {
+    type: "choice",
+    choices: SINGLETON_MODES,
+    help: "if a queue has an active job with the id, add nothing, cancel that job, or run after it",
   },
   uniqueFor: {
     type: "duration",
@@ -149,7 +155,14 @@ export function produceLines(
         flags;
       const delayMs = delayOf(schedule, clock.wallMs());
       const dueAtMs = delayMs > 0 ? clock.wallMs() + delayMs : 0;
-      const options = { id, uniqueForMs, dueAtMs, deadlineMs, receipts };
+      const options = {
+        id,
+        singleton: flags.singleton,
+        uniqueForMs,
+        dueAtMs,
+        deadlineMs,
+        receipts,
+      };
       await produceUnique(client, args.topic, message, options, { terminal, json });
       return 0;
     }
@@ -196,8 +209,13 @@ function produceJobLines(
     throw new TrilogError("usage", `Cannot use ${unusable[0]} with --input jobs: omit that flag`);
   }
   const { json, terminal, signal } = output;
-  const { header, uniqueFor: uniqueForMs, timeout: deadlineMs, receipts } = flags;
-  const defaults = { ...scheduleOf(flags), headers: header.map(parseHeader), uniqueForMs };
+  const { header, singleton, uniqueFor: uniqueForMs, timeout: deadlineMs, receipts } = flags;
+  const defaults = {
+    ...scheduleOf(flags),
+    headers: header.map(parseHeader),
+    uniqueForMs,
+    singleton,
+  };
   return withClient(flags, async (client) => {
     await client.topic(topic);
     const batches = new TopicLimit(client, topic)
@@ -260,8 +278,9 @@ function scheduleOf(flags: ProduceFlags): Schedule {
   const { delay: delayMs, at, ttl: ttlMs, uniqueFor, id, priority } = flags;
   const refusal = (text: string) => new TrilogError("usage", `Cannot use ${text}`);
   if (at !== undefined && delayMs !== undefined) throw refusal("--at and --delay together");
-  if (id === undefined && uniqueFor !== undefined && flags.input !== "jobs") {
-    throw refusal("--unique-for without --id");
+  if (id === undefined && flags.input !== "jobs") {
+    if (uniqueFor !== undefined) throw refusal("--unique-for without --id");
+    if (flags.singleton !== undefined) throw refusal("--singleton without --id");
   }
   if (id !== undefined && flags.acks === "leader") {
     throw refusal("--id with --acks leader: an id is checked only when its message is committed");

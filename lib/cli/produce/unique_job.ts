@@ -1,6 +1,7 @@
 /**
  * This module implements `trilog produce --id`, which sends one message as a job with an id. The
- * message is not stored if the topic still remembers an earlier job with the same id.
+ * message is not stored if the topic still remembers an earlier job with the same id, unless it is a
+ * singleton job that may take that id.
  */
 
 import { unlessAborted } from "../../base/async/abort.ts";
@@ -8,6 +9,7 @@ import { TrilogError } from "../../base/errors.ts";
 import type { Client } from "../../client/client.ts";
 import { formatJobAddress } from "../../protocol/jobs/job_address.ts";
 import { appendUnique, identityOf, type UniqueOptions } from "../../client/jobs/job_ids.ts";
+import { settleConflict, type TakeoverOptions } from "../../client/jobs/singletons.ts";
 import { encodeMessage, type OutgoingMessage } from "../../client/producer/outgoing.ts";
 import { printError, printResult, type ResultOutput } from "../../terminal/terminal.ts";
 import { ReceiptFile } from "../verify/deno_receipt_file.ts";
@@ -46,7 +48,9 @@ export async function produceUnique(
   client: Client,
   topic: string,
   message: OutgoingMessage,
-  { receipts, ...options }: Omit<UniqueOptions, "identity"> & { receipts: string | undefined },
+  { receipts, ...options }: Omit<UniqueOptions, "identity"> & TakeoverOptions & {
+    receipts: string | undefined;
+  },
   output: ResultOutput,
 ): Promise<void> {
   const failures: unknown[] = [];
@@ -56,7 +60,11 @@ export async function produceUnique(
   const identity = identityOf(client.newRequestId());
   const unique = { ...options, partition: message.partition, identity };
   try {
-    const delivery = await appendUnique(client, topic, encodeMessage(message), unique);
+    const job = { ...unique, message: encodeMessage(message) };
+    const first = await appendUnique(client, topic, job.message, unique);
+    const delivery = await settleConflict(client, topic, job, first, {
+      deadlineMs: job.deadlineMs,
+    });
     // A duplicate gets no receipt. The offset in its response is that of the original message,
     // which may have a different value.
     if (!delivery.duplicate) file?.add(receiptLine(topic, message, delivery));

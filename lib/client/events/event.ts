@@ -118,10 +118,15 @@ export class EventTopic<Input = unknown, Data = Stored<Input>> {
   /**
    * Stores an event once for all subscriptions, and resolves when it is durable. It first creates the
    * subscriptions that this client has declared, and rejects with `not_authorized` if one would miss
-   * the event because the user may not create it. The options and errors are those of `queue.add`.
+   * the event because the user may not create it. The errors are those of `queue.add`, and so are the
+   * options, except `singleton`.
    */
-  async publish(data: Input, options: AddOptions & DeadlineOptions = {}): Promise<Enqueued> {
+  async publish(
+    data: Input,
+    options: Omit<AddOptions, "singleton"> & DeadlineOptions = {},
+  ): Promise<Enqueued> {
     const { job, deadline } = splitOptions(this.client, options);
+    refuseSingleton(job);
     const { tracing } = this.client;
     const store = (given: EnqueueOptions) =>
       repeatedAfterRestore(this.client, () => this.store(data, given, deadline))
@@ -170,6 +175,7 @@ export class EventTopic<Input = unknown, Data = Stored<Input>> {
   /** Throws `AddManyError` if only some of the rows were stored. */
   private async storeRows(events: readonly JobToAdd<Input>[], rows: RowSending): Promise<unknown> {
     const client = checkingRequests(this.client, rows.requireRecent);
+    events.forEach(refuseSingleton);
     const encoded = events.map(({ data, ...options }) =>
       encodeJob(jsonOf(data, "the event") ?? "", options, client.clock.wallMs())
     );
@@ -235,4 +241,10 @@ export class EventTopic<Input = unknown, Data = Stored<Input>> {
     const { client, name, options: { partitions = 1 } } = this;
     await new TopicAdmin(limitedOf(client)).ensure(name, { partitions, untilDone: true });
   }
+}
+
+function refuseSingleton({ singleton }: EnqueueOptions): void {
+  if (singleton === undefined) return;
+  const reason = "an event reaches several subscriptions. Add the job to a queue instead";
+  throw new TrilogError("invalid_argument", `Cannot use option singleton: ${reason}`);
 }

@@ -4,6 +4,7 @@ import { pooledUtf8 } from "../../base/encoding/bytes.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { sentence } from "../../base/text/sentence.ts";
 import { type Audience, inWordsOf } from "../application_wording.ts";
+import { SINGLETON_MODES, type SingletonMode } from "../../protocol/jobs/singletons.ts";
 import { PRIORITIES, retentionConflict, validDelayMs } from "../../protocol/mod.ts";
 import { TOLERATED_ERROR_MS } from "../connection/cluster_clock.ts";
 import type { EnqueueOptions } from "./enqueue_options.ts";
@@ -26,6 +27,7 @@ export const OPTION_NAMES: readonly (keyof EnqueueOptions)[] = [
   "expiresInMs",
   "priority",
   "uniqueForMs",
+  "singleton",
 ];
 
 export interface EnqueueAccess extends JobIdAccess, Audience {
@@ -45,6 +47,7 @@ export interface EncodedJob {
   /** The time at which the job is due, or 0 if it has no delay. */
   readonly dueAtMs: number;
   readonly uniqueForMs: number;
+  readonly singleton?: SingletonMode | undefined;
   /** What the job's due time and expiry were computed from, if it has either. */
   readonly dating?:
     | { readonly nowMs: number; readonly expiresInMs: number | undefined }
@@ -60,10 +63,14 @@ export function encodeJob(value: unknown, options: EnqueueOptions, nowMs: number
     options[name] === undefined ? undefined : validDelayMs(`option ${name}`, options[name]);
   const [delayMs = 0, expiresInMs] = [duration("delayMs"), duration("expiresInMs")];
   const id = options.id === undefined ? undefined : validJobId(options.id);
-  if (id === undefined && options.uniqueForMs !== undefined) {
-    const message = "Cannot use option uniqueForMs: the job has no id. Set the option id too";
+  if (id === undefined && (options.uniqueForMs ?? options.singleton) !== undefined) {
+    const name = options.singleton === undefined ? "uniqueForMs" : "singleton";
+    const message = `Cannot use option ${name}: the job has no id. Set the option id too`;
     throw new TrilogError("invalid_argument", message);
   }
+  const singleton = options.singleton === undefined
+    ? undefined
+    : choiceOption("singleton", options.singleton, SINGLETON_MODES);
   const { key = null, priority } = options;
   const headers = withJobHeaders(headerList(options.headers), {
     id,
@@ -84,6 +91,7 @@ export function encodeJob(value: unknown, options: EnqueueOptions, nowMs: number
     delayMs,
     dueAtMs: delayMs > 0 ? nowMs + delayMs : 0,
     uniqueForMs: duration("uniqueForMs") ?? DEFAULT_UNIQUE_FOR_MS,
+    singleton,
     dating: delayMs > 0 || expiresInMs !== undefined ? { nowMs, expiresInMs } : undefined,
   };
 }

@@ -3,7 +3,7 @@
  * jobs of each partition are stored in their given order.
  */
 
-import { shortUtf8 } from "../../base/encoding/bytes.ts";
+import { displayText, shortUtf8 } from "../../base/encoding/bytes.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { retriesExhaustedError } from "../../base/async/retry.ts";
@@ -23,6 +23,7 @@ import {
   type UniqueDelivery,
   type UniqueJob,
 } from "./job_ids.ts";
+import { mayTakeId, settleConflict } from "./singletons.ts";
 
 export interface BatchTransport {
   /**
@@ -92,7 +93,8 @@ export async function enqueueBatch(
       const count = sent instanceof Error ? request.length : sent.length;
       // A leader that has stopped before jobs without ids would probably do so every time.
       if (count < request.length && !hasId(jobs, request[count])) mayMix = false;
-      for (const [at, append] of appends.splice(0, count).entries()) {
+      const ended = appends.splice(0, count);
+      for (const [at, append] of ended.entries()) {
         for (const [position, index] of append.indexes.entries()) {
           results[index] = sent instanceof Error ? errorOf(append, sent) : {
             ...sent[at],
@@ -101,6 +103,16 @@ export async function enqueueBatch(
           };
         }
       }
+      const conflicts = ended.map(({ indexes }) => indexes[0]).filter((index) =>
+        (results[index] as UniqueDelivery).duplicate && mayTakeId(jobs[index])
+      );
+      await Promise.all(conflicts.map(async (index) => {
+        const job = { ...jobs[index], id: jobs[index].id!, identity: transport.identityOf(index) };
+        const bounds = { deadlineMs: transport.deadlineMs, isRetry: transport.isRetry };
+        const first = results[index] as UniqueDelivery;
+        results[index] = await settleConflict(access, topic, job, first, bounds)
+          .catch((thrown) => error = toTrilogError(thrown));
+      }));
     }
   }));
   return results;
@@ -153,7 +165,10 @@ function hasId(jobs: readonly EncodedJob[], { indexes }: Append): boolean {
   return jobs[indexes[0]].id !== undefined;
 }
 
-/** Returns the first appends that fit into one request. Only a job with an id can lead others. */
+/**
+ * Returns the first appends that fit into one request. Only a job with an id can lead others. A job that
+ * may need a second append ends the request before any job that must not overtake it.
+ */
 function nextRequest(
   jobs: readonly EncodedJob[],
   appends: readonly Append[],
@@ -161,11 +176,22 @@ function nextRequest(
 ): Append[] {
   const request = appends.slice(0, hasId(jobs, appends[0]) ? MAX_UNIQUE_MESSAGES : 1);
   let bytes = 0;
+  const unsettled = new Set<string>();
   const end = request.findIndex((append, at) => {
     bytes += append.bytes;
-    return at > 0 && (bytes > limits.messageBytes || !(mayMix || hasId(jobs, append)));
+    const mayOvertake = unsettled.size > 0 &&
+      append.indexes.some((index) => unsettled.has(orderOf(jobs[index])));
+    const job = jobs[append.indexes[0]];
+    if (job.id !== undefined && mayTakeId(job)) unsettled.add(orderOf(job));
+    return at > 0 &&
+      (mayOvertake || bytes > limits.messageBytes || !(mayMix || hasId(jobs, append)));
   });
   return end < 0 ? request : request.slice(0, end);
+}
+
+/** Returns what jobs have in common whose order matters. */
+function orderOf({ message: { key }, id = "" }: EncodedJob): string {
+  return key === null ? id : displayText(key);
 }
 
 /** Sends one request, and returns the first delivery of each of its appends or of the first few. */

@@ -10,6 +10,13 @@ export interface EnqueueOptions {
    * `key`, because each partition remembers only its own ids.
    */
   readonly id?: string | undefined;
+  /**
+   * Keeps at most one active job for the `id` in a queue. An earlier job that is finished or dead does
+   * not count. Otherwise `skip` adds nothing and returns that job, and `replace` cancels it. `follow`
+   * cancels it only if it has not started. The new job starts when the earlier one has ended. `replace`
+   * and `follow` need the permission `consume`.
+   */
+  readonly singleton?: "skip" | "replace" | "follow" | undefined;
   /** The key. Jobs with the same key go to the same partition. */
   readonly key?: BytesOrText | null | undefined;
   /** Headers for the worker, as a list or as an object of names and values. */

@@ -16,6 +16,8 @@ import {
 } from "./enqueue.ts";
 import type { Enqueued, EnqueueOptions } from "./enqueue_options.ts";
 import { formatJobAddress } from "../../protocol/jobs/job_address.ts";
+import { identityOf } from "./job_ids.ts";
+import { mayTakeId, settleConflict } from "./singletons.ts";
 import { UniqueBatcher } from "./unique_batcher.ts";
 import type { MetadataCache } from "../connection/metadata_cache.ts";
 import { ClusterRestoredError } from "../connection/succession.ts";
@@ -66,10 +68,16 @@ export class JobSender {
         return { address: formatJobAddress({ topic, partition, offset }), duplicate: false };
       }
       const selected = length === 1 ? 0 : partitionOfKey(message.key ?? shortUtf8(id), length);
-      const { partition, offset, duplicate } = await this.batcherOf(topic, selected).add(
-        { message, id, dueAtMs, uniqueForMs },
-        this.deadlineOf(deadline),
-      );
+      const unique = { message, id, dueAtMs, uniqueForMs };
+      const end = this.deadlineOf(deadline);
+      let delivery = await this.batcherOf(topic, selected).add(unique, end);
+      if (delivery.duplicate && mayTakeId(job)) {
+        const identity = identityOf(access.newRequestId());
+        const again = { ...unique, identity, singleton: job.singleton };
+        const bounds = { deadlineMs: end.remainingMs, deadline };
+        delivery = await settleConflict(access, topic, again, delivery, bounds);
+      }
+      const { partition, offset, duplicate } = delivery;
       return { address: formatJobAddress({ topic, partition, offset }), duplicate };
     } finally {
       release?.();

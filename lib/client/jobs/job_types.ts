@@ -180,8 +180,8 @@ export interface JobRetryOptions {
 /** The options for cancelling jobs. */
 export interface JobCancelOptions extends Omit<JobRetryOptions, "skipReported"> {
   /**
-   * Whether new jobs can use the ids of the cancelled jobs. The default is true if the job is
-   * selected by its id, and false otherwise.
+   * Whether new jobs can use the ids of the cancelled jobs. Defaults to true, except in a subscription.
+   * Pass false to go on suppressing duplicates, which is also faster for a large backlog.
    */
   readonly freeId?: boolean | undefined;
   /**
@@ -190,10 +190,8 @@ export interface JobCancelOptions extends Omit<JobRetryOptions, "skipReported"> 
    */
   readonly freeFinishedId?: boolean | undefined;
   /**
-   * Whether a running job of a workflow with a version is cancelled at once. By default its running
-   * steps are stored first, so that its clean-up messages cannot overtake them. A job that has not
-   * begun any step is always cancelled at once. An ordered queue refuses to cancel a running job
-   * with this option.
+   * Whether the jobs and their children end at once, without waiting for their handlers. A clean-up
+   * message or a replacement may then overtake a handler. An ordered queue refuses this for a running job.
    */
   readonly force?: boolean | undefined;
 }

@@ -21,6 +21,8 @@ export type CancellationAccess = Pick<CoordinatorAccess, "partitionRequest"> & {
 
 /** A deletion must end even if the backlog is huge or producers keep adding to it. */
 const TIME_LIMIT_MS = 10_000;
+/** Handlers have this long to end, before their jobs are cancelled by force. */
+const GRACE_MS = TIME_LIMIT_MS / 2;
 const REQUEST_TIMEOUT_MS = 3_000;
 const RETRY_DELAY_MS = 100;
 const ALL_JOBS: JobQuery = { state: null, topic: null, error: null, after: null };
@@ -65,6 +67,7 @@ async function cancelInTime(
 ): Promise<string | null> {
   const { clock } = client;
   const endMs = clock.monotonicMs() + TIME_LIMIT_MS;
+  const isForced = () => clock.monotonicMs() >= endMs - TIME_LIMIT_MS + GRACE_MS;
   const queries = queriesOf(group);
   let reason = `cancelling them took longer than ${formatDuration(TIME_LIMIT_MS)}`;
   while (queries.length > 0) {
@@ -77,7 +80,7 @@ async function cancelInTime(
         : await deadLetterLagOf(client, group.name, REQUEST_TIMEOUT_MS);
       if (letters?.reason) return `its dead letters could not be copied (${letters.reason})`;
       if (letters !== undefined) await sleep(clock, RETRY_DELAY_MS);
-      else if (await cancelPage(client, group.name, queries[0], onCancel)) {
+      else if (await cancelPage(client, group.name, queries[0], isForced(), onCancel)) {
         queries.push(queries.shift()!);
       } else queries.shift();
     } catch (thrown) {
@@ -125,6 +128,7 @@ async function cancelPage(
   client: CancellationAccess,
   group: string,
   query: JobQuery,
+  force: boolean,
   onCancel: () => void,
 ): Promise<boolean> {
   const { jobs, isIncomplete } = await callCoordinatorOf(client, group, selectJobsMethod, {
@@ -135,9 +139,16 @@ async function cancelPage(
     if (isIncomplete) await sleep(client.clock, RETRY_DELAY_MS);
     return isIncomplete;
   }
-  const options = { skipsOriginals: false, skipsReported: false, force: true };
+  const options = { skipsOriginals: false, skipsReported: false, force };
   const request = { group, action: "cancel", jobs, ...options } as const;
   onCancel();
-  await callCoordinatorOf(client, group, changeJobsMethod, request, REQUEST_TIMEOUT_MS);
+  const { changed, cancelling } = await callCoordinatorOf(
+    client,
+    group,
+    changeJobsMethod,
+    request,
+    REQUEST_TIMEOUT_MS,
+  );
+  if (changed === cancelling) await sleep(client.clock, RETRY_DELAY_MS);
   return true;
 }

@@ -194,6 +194,12 @@ export class Job {
    */
   isDraining = false;
   /**
+   * Whether a cancellation has aborted the job. It keeps its lease until its handler has ended.
+   *
+   * @internal
+   */
+  isCancelled = false;
+  /**
    * Returns the reason to hold the job instead of failing its attempt, or null.
    *
    * @internal
@@ -456,7 +462,9 @@ export class Job {
    * @internal
    */
   reportMovedOn(result?: unknown): Promise<void> {
-    return this.mayHaveStoppedEarly ? this.release() : this.complete(result);
+    // The handler may have caught the error of a step that the cancellation has refused.
+    const mayLackStep = this.isCancelled && (this.steps as { hasCalls: boolean } | null)?.hasCalls;
+    return this.mayHaveStoppedEarly || mayLackStep ? this.release() : this.complete(result);
   }
 
   /**
@@ -578,6 +586,7 @@ export class Job {
     const { delayMs = null } = options;
     const error = options.error == null ? null : reportedErrorOf(options.error);
     if (this.reported !== null) return this.reported;
+    if (this.isCancelled && outcome !== "release") return this.end("release", {});
     if (outcome === "retry" && !(cause instanceof MismatchError) && this.isForgiven(cause)) {
       return this.end("release", { delayMs });
     }

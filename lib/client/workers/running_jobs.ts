@@ -7,6 +7,7 @@ import { afterLongDelay, type Clock, type Timer } from "../../base/time/clock.ts
 import { TrilogError } from "../../base/errors.ts";
 import { formatDuration } from "../../base/text/units.ts";
 import type { Delivery } from "../../protocol/mod.ts";
+import type { JobSteps } from "../workflows/job_steps.ts";
 import type { Job } from "./job.ts";
 
 /** The timeout of one job. Each stored step restarts it, so it has no timer of its own. */
@@ -98,6 +99,16 @@ export class RunningJobs {
    */
   abortLost(delivery: Delivery): void {
     this.fence(delivery, "it was cancelled, or its lease has ended and another worker may run it");
+  }
+
+  /** Tells a job that it is cancelled. A running step is stored first, so its handler is told later. */
+  cancel(delivery: Delivery): void {
+    const job = this.jobs.get(delivery);
+    if (job === undefined) return;
+    job.isDraining = true;
+    if ((job.steps as JobSteps | null)?.mayHaveUnstoredEffects || job.isAborted) return;
+    job.isCancelled = true;
+    this.fence(delivery, "it was cancelled");
   }
 
   abortUnrenewed(delivery: Delivery): void {

@@ -157,7 +157,7 @@ export interface ReceivedSignal<Value = unknown> {
  * The options of a message that a job sends, and of a child. A message is dropped if its `id` is in
  * use, as in `add`, unless that is the sender's own id. The `id` of a child only labels it.
  */
-export type SendOptions = Omit<EnqueueOptions, "uniqueForMs">;
+export type SendOptions = Omit<EnqueueOptions, "singleton" | "uniqueForMs">;
 
 /** A message that is sent with the save of a cursor. */
 export interface MessageToSend<Topic extends Destination = string> extends SendOptions {

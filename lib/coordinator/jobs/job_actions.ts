@@ -7,7 +7,12 @@ import type { WorkGroup } from "./table/work_group.ts";
 import { visibleStateOf } from "./search/job_search.ts";
 import type { ChangeKind, JobChanges } from "./table/changes.ts";
 import { type JobRange, spanValueOf } from "./table/job_states.ts";
-import { isVersioned, lifetimeOf } from "../workflows/job_record.ts";
+import {
+  hasAwaitedChildren,
+  type JobRecord,
+  lifetimeOf,
+  outlastsCancellation,
+} from "../workflows/job_record.ts";
 import type { RecordTable } from "../workflows/record_table.ts";
 
 /**
@@ -32,7 +37,7 @@ export function applyAction(
     RequestOf<typeof changeJobsMethod>,
     "action" | "jobs" | "force"
   >,
-  nowMs: LogMs,
+  { nowMs, level }: { readonly nowMs: LogMs; readonly level: number },
   changes: JobChanges,
 ): Omit<ResponseOf<typeof changeJobsMethod>, "originals" | "reported"> {
   // The numbers are looked up within the group, because the caller is authorized only for it.
@@ -41,7 +46,7 @@ export function applyAction(
   for (const expected of expectedJobs) {
     const { sharePartition } = expected;
     const ranges = tables.get(sharePartition)?.list(expected.from, expected.to) ?? [];
-    for (const jobs of separatingVersioned(records, sharePartition, ranges)) {
+    for (const jobs of separatingRecorded(records, sharePartition, ranges)) {
       const state = visibleStateOf(jobs, nowMs);
       const isAsExpected = expected.state === null ||
         (state === expected.state && spanValueOf(jobs) === expected.stamp);
@@ -53,16 +58,18 @@ export function applyAction(
         counts.cleanedUp += 1;
         continue;
       }
-      if (state === "running" && !force && isVersioned(record)) {
-        changes.steps.add("cancellations", { sharePartition, offset: jobs.from });
-        counts.changed += 1;
-        counts.cancelling += 1;
+      const count = jobs.to - jobs.from;
+      const waits = kind === "cancel" && settings.steps && mustWait(jobs, record, level);
+      // Finishing the job would give its key to the next job while a worker still runs this one.
+      if (state === "running" && settings.ordered && (force || !waits)) {
+        counts.refused += count;
         continue;
       }
-      // Finishing the job would give its key to the next job while a worker still runs this one.
-      const isRefused = state === "running" && settings.ordered;
-      counts[isRefused ? "refused" : "changed"] += jobs.to - jobs.from;
-      if (!isRefused) changes.add(sharePartition, kind, jobs.from, jobs.to);
+      counts.changed += count;
+      if (waits && (!force || hasAwaitedChildren(record, level))) {
+        markCancelled(sharePartition, jobs, force, changes);
+        if (!force) counts.cancelling += count;
+      } else changes.add(sharePartition, kind, jobs.from, jobs.to);
       if (kind === "revive") blockRevived(settings, sharePartition, jobs, changes);
       if (kind === "revive" && settings.debounce) counts.mayBeStale = true;
     }
@@ -70,18 +77,32 @@ export function applyAction(
   return counts;
 }
 
-/**
- * Splits ranges so that each job with a version is alone in its range, because what happens to such
- * a job depends on its own record.
- */
-export function* separatingVersioned(
+/** Returns whether cancelled jobs of a group with steps must wait for their handlers or children. */
+export function mustWait(jobs: JobRange, record: JobRecord | undefined, level: number): boolean {
+  return (jobs.state === "leased" && outlastsCancellation(record, level)) ||
+    hasAwaitedChildren(record, level);
+}
+
+export function markCancelled(
+  sharePartition: number,
+  { from, to }: JobRange,
+  isForced: boolean,
+  changes: JobChanges,
+): void {
+  for (let offset = from; offset < to; offset += 1) {
+    changes.steps.add("cancellations", { sharePartition, offset, isForced });
+  }
+}
+
+/** Splits ranges so that each job with a record is alone, because its treatment depends on that. */
+export function* separatingRecorded(
   records: RecordTable,
   sharePartition: number,
   ranges: Iterable<JobRange>,
 ): Generator<JobRange, void, void> {
   for (const jobs of ranges) {
     let { from } = jobs;
-    for (const { offset } of records.within(sharePartition, from, jobs.to).filter(isVersioned)) {
+    for (const { offset } of records.within(sharePartition, from, jobs.to)) {
       if (offset > from) yield { ...jobs, from, to: offset };
       from = offset + 1;
       yield { ...jobs, from: offset, to: from };

@@ -15,6 +15,8 @@ export interface FetchedRecords {
   readonly records: readonly BatchRecord[];
   readonly startOffset: number;
   readonly endOffset: number;
+  /** The messages whose batches prove that the partition's leader has named their predecessors. */
+  readonly sealedOffsets?: ReadonlySet<number>;
 }
 
 /** The messages in some offset ranges of a partition. */

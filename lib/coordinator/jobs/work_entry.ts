@@ -36,6 +36,7 @@ import {
   cancelBeforeEndings,
   settleCancellations,
 } from "../workflows/cancellations.ts";
+import { applySuccession } from "../workflows/successions.ts";
 import { applySignal, applyTransfer } from "../workflows/signal_writes.ts";
 
 export interface WorkState extends StepState, RecordedState {
@@ -139,6 +140,7 @@ export class WorkEntry implements StepContext, ChangeContext {
     for (const transfer of steps.transfers ?? []) applyTransfer(this, transfer);
     steps.mismatches?.forEach((write) => applyMismatch(this, write));
     steps.cancellations?.forEach((job) => beginCancellation(this, job));
+    steps.successions?.forEach((job) => applySuccession(this, job));
     for (const { raftGroupId, number, baseOffset } of steps.appended) {
       const partition = outbox.queues.get(raftGroupId)?.target.partition ?? 0;
       outbox.acknowledge(raftGroupId, number)

@@ -11,17 +11,20 @@ import {
   RESERVED_SHARE,
 } from "../../protocol/jobs/job_steps.ts";
 import { type GroupJob, isRepairable, type ParentLink } from "../../protocol/jobs/parent_link.ts";
+import type { SharePartition } from "../jobs/table/work_group.ts";
 import type { OutboxMessage } from "./outbox/outbox.ts";
 import {
   bytesOfEnding,
   emptyRecord,
   isOpen,
   type JobRecord,
+  lifetimeOf,
   type StoredStep,
   withFields,
   withStep,
 } from "./job_record.ts";
 import {
+  groupJobOf,
   hasSteps,
   isUnfinished,
   ownerOf,
@@ -71,7 +74,7 @@ export function recordRoute(
   );
 }
 
-/** Stores the address of a child. It is cancelled if its parent has ended or timed out meanwhile. */
+/** Stores the address of a child. It is cancelled if its parent has stopped waiting meanwhile. */
 export function recordAppend(
   context: StepContext,
   { topic, child }: Pick<OutboxMessage, "topic" | "child">,
@@ -81,8 +84,8 @@ export function recordAppend(
   if (child === null) return;
   const { link, group } = child;
   let isLate = false;
-  const isAwaited = updateChild(context, link, (entry, _, step) => {
-    isLate = hasTimedOut(context, step);
+  const isAwaited = updateChild(context, link, (entry, record, step) => {
+    isLate = hasTimedOut(context, step) || lifetimeOf(record).hasCancelledChildren;
     // An ending that arrived early from another offset was that of a copy.
     const isSame = entry.partition === partition && entry.offset === offset;
     return { ...entry, partition, offset, isSent: true, ending: isSame ? entry.ending : null };
@@ -114,7 +117,7 @@ export function hasRoomForEndings(
 }
 
 export function applyNotice(context: StepContext, { kind, link, child, ending }: Notice): void {
-  if (kind === "cancel") return applyCancellation(context, link, child);
+  if (kind === "cancel" || kind === "abort") return applyCancellation(context, link, child, kind);
   if (kind === "check") return applyCheck(context, link, child);
   if (ending === null) return;
   updateChild(context, link, (entry, record) => {
@@ -135,7 +138,13 @@ function acceptsEnding(entry: ChildEntry, { group, topic, partition, offset }: G
   return entry.offset === offset && entry.ending === null;
 }
 
-function applyCancellation({ state }: StepContext, { token }: ParentLink, child: GroupJob): void {
+function applyCancellation(
+  context: StepContext,
+  { token }: ParentLink,
+  child: GroupJob,
+  kind: "cancel" | "abort",
+): void {
+  const { state } = context;
   const { offset } = child;
   const owner = ownerOf(state, child);
   if (!owner || !hasSteps(state, owner.group)) return;
@@ -145,6 +154,25 @@ function applyCancellation({ state }: StepContext, { token }: ParentLink, child:
     withFields(record ?? emptyRecord(owner.number, offset), { cancelledBy: token }),
   );
   owner.table.touch(offset);
+  if (kind === "abort" && offset < owner.table.next) abortJob(context, owner, record!);
+}
+
+/**
+ * Ends a cancelled job and its descendants without waiting for their handlers. In an ordered group a
+ * running job stays, because the next job with its key would start beside it.
+ */
+export function abortJob(context: StepContext, owner: SharePartition, record: JobRecord): void {
+  const { state } = context;
+  const { offset, steps } = record;
+  for (const notice of noticesForChildren("abort", groupJobOf(owner, offset), steps, true)) {
+    state.outbox.addNotice(notice);
+  }
+  const keepsKey = owner.table.at(offset)?.state === "leased" &&
+    state.group(owner.group)!.settings.ordered;
+  // The records of a topic that is being restored may be incomplete.
+  if (!keepsKey && !state.outbox.withheld.topics.has(owner.topic)) {
+    context.change(owner, "cancel", offset);
+  }
 }
 
 /** Returns whether a child reports its death only when it leaves the list of dead jobs. */
@@ -188,7 +216,7 @@ function applyCheck({ state, level }: StepContext, link: ParentLink, child: Grou
  * those whose first ending was their death, because they may have been retried, or may still be.
  */
 export function noticesForChildren(
-  kind: "cancel" | "check",
+  kind: Exclude<Notice["kind"], "ended">,
   parent: GroupJob,
   steps: readonly StoredStep[],
   includesDead = false,

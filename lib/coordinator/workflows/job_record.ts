@@ -16,6 +16,7 @@ import {
   type StoredSignal,
 } from "../../protocol/jobs/job_steps.ts";
 import { type ParentLink, parentLink } from "../../protocol/jobs/parent_link.ts";
+import { CANCELLATION_WAITS_LEVEL } from "../../base/levels.ts";
 import { WORKFLOWS_LEVEL } from "../../base/stored_levels.ts";
 import { type EndMessage, type Lifetime, lifetimeField } from "../../protocol/jobs/job_versions.ts";
 import { bytesOfSent } from "../../protocol/jobs/job_messages.ts";
@@ -81,6 +82,8 @@ const NEW_LIFETIME: Lifetime = {
   endMessages: [],
   signalIds: [],
   restartedDelivery: 0,
+  hasCancelledChildren: false,
+  succession: null,
   progress: null,
 };
 
@@ -187,6 +190,17 @@ export function isVersioned(record: JobRecord | undefined): boolean {
 /** Returns whether an operator or the job's parent has asked for a cancellation that is pending. */
 export function awaitsCancellation(record: JobRecord): boolean {
   return record.cancelledBy !== null || lifetimeOf(record).isCancelling;
+}
+
+/** Returns whether a cancellation of the job waits for the end of its delivery. */
+export function outlastsCancellation(record: JobRecord | undefined, level: number): boolean {
+  return level >= CANCELLATION_WAITS_LEVEL || isVersioned(record);
+}
+
+/** Returns whether a cancellation of the job waits for children. */
+export function hasAwaitedChildren(record: JobRecord | undefined, level: number): boolean {
+  return level >= CANCELLATION_WAITS_LEVEL && record !== undefined &&
+    openChildSteps(record).length > 0;
 }
 
 /** Returns whether the success of a delivery that has ended may still finish the job. */

@@ -2,7 +2,7 @@
  * Some workers would misread the record of a job: those with too low a version, those that ignore
  * steps, and those that would take a stored failure for a value, a large value for none, or a sent
  * message for an unsent one. A job that is next in line for such a worker is postponed, so that the
- * jobs behind it still run. So is one that must wait for a cancelled job (`replacements.ts`).
+ * jobs behind it still run. So is one that must wait for another job with its id (`replacements.ts`).
  */
 
 import type { BatchRecord } from "../../protocol/batch/batch_reader.ts";
@@ -19,7 +19,7 @@ import {
   type JobRecord,
   lifetimeOf,
 } from "./job_record.ts";
-import { cancellingCountOf, mustAwaitCancelled } from "./replacements.ts";
+import { awaitedCountOf, mustAwaitSameId } from "./replacements.ts";
 import { type JobVersions, postponementReason } from "../../protocol/jobs/job_versions.ts";
 
 /** The delay grows with the number of postponed jobs, which bounds the changes per second. */
@@ -78,8 +78,8 @@ export class PostponedJobs {
   postpone(worker: Abilities, owner: SharePartition, message: BatchRecord, round: Round): boolean {
     const { machine } = this;
     const { offset } = message;
-    if (mustAwaitCancelled(machine, owner, message)) {
-      defer(owner, offset, cancellingCountOf(machine, machine.group(owner.group)!), round);
+    if (mustAwaitSameId(machine, owner, message)) {
+      defer(owner, offset, awaitedCountOf(machine, machine.group(owner.group)!), round);
       return true;
     }
     const needed = unmetNeedOf(worker, machine.records.get(owner.number, offset));

@@ -34,6 +34,8 @@ export class PartitionRecords {
   readonly parents = new Set<number>();
   /** The offsets of the jobs whose cancellation is pending. */
   readonly cancelled = new Set<number>();
+  /** The offsets of the jobs whose ids singleton jobs have taken, and that are not cancelled. */
+  readonly succeeded = new Set<number>();
   /** The offsets of the children that have neither stored a step nor begun a wait. */
   readonly newChildren = new Set<number>();
   /** The offsets of the jobs that their last handlers did not match. */
@@ -91,6 +93,9 @@ export class PartitionRecords {
       record.lifetime;
     const flags = 4 * restarts + 2 * Number(isCleanedUp) + Number(isCancelling);
     this.flagSum += sign * mixOf(version ?? 0, highestVersion, flags);
+    const { hasCancelledChildren, succession } = record.lifetime;
+    this.flagSum += sign * (Number(hasCancelledChildren) + 2 * (succession?.length ?? 0));
+    if (succession !== null && !isCancelling) this.succeeded[operation](offset);
     if (restarts > 0) this.restartedCount += sign;
     this.endMessageCount += sign * endMessages.length;
     if (mismatch !== null) this.mismatched[operation](offset);

@@ -1,20 +1,27 @@
 /**
- * This module makes a job wait while a cancelled job with its id finishes its running steps, whose
- * effects would otherwise overwrite those of the new job.
+ * A job waits while an earlier job with its id is ending, whose effects would otherwise overwrite its
+ * own. That job is either cancelled, or a singleton job has taken its id (`successions.ts`).
  */
 
 import type { BatchRecord } from "../../protocol/batch/batch_reader.ts";
 import { formatJobAddress } from "../../protocol/jobs/job_address.ts";
 import { idIn } from "../jobs/dispatch/job_headers.ts";
+import { isDead } from "../jobs/table/job_states.ts";
 import type { SharePartition, WorkGroup } from "../jobs/table/work_group.ts";
 import { lifetimeOf } from "./job_record.ts";
 import type { StepState } from "./step_context.ts";
 
-/** Returns the number of a group's jobs whose cancellation is pending. */
-export function cancellingCountOf({ records }: StepState, { sharePartitions }: WorkGroup): number {
+export interface AwaitedJob {
+  readonly address: string;
+  readonly isCancelled: boolean;
+}
+
+/** Returns the number of a group's jobs for which others may have to wait. */
+export function awaitedCountOf({ records }: StepState, { sharePartitions }: WorkGroup): number {
   let count = 0;
   for (const { number } of sharePartitions.values()) {
-    count += records.of(number)?.cancelled.size ?? 0;
+    const stored = records.of(number);
+    if (stored !== undefined) count += stored.cancelled.size + stored.succeeded.size;
   }
   return count;
 }
@@ -23,26 +30,28 @@ export function cancellingCountOf({ records }: StepState, { sharePartitions }: W
  * Returns whether a due job must wait. In an ordered group, later jobs would then overtake a key. A
  * restore makes a cancelled job itself due, until its coordinator has released the topic.
  */
-export function mustAwaitCancelled(
+export function mustAwaitSameId(
   state: StepState,
-  { group, number }: SharePartition,
+  owner: SharePartition,
   message: BatchRecord,
 ): boolean {
-  if (message.key !== null && state.group(group)!.settings.ordered) return false;
-  if (isCancelling(state, number, message.offset)) return true;
+  if (message.key !== null && state.group(owner.group)!.settings.ordered) return false;
+  if (isCancelling(state, owner.number, message.offset)) return true;
   const id = idIn(message);
-  return id !== null && cancellingJobWith(state, group, id) !== null;
+  return id !== null && awaitedWithId(state, owner, message.offset, id) !== null;
 }
 
-/** Returns the address of the cancelled job that a job waits for, or null if it waits for none. */
+/** Returns the job with the same id that a job waits for, or null if it waits for none. */
 export function jobAwaitedBy(
   state: StepState,
-  { group, number, table }: SharePartition,
+  owner: SharePartition,
   offset: number,
-): string | null {
+): AwaitedJob | null {
+  const { group, number, table } = owner;
   const id = state.results.of(group)?.idOf(number, offset)?.id;
   const job = id === undefined || isCancelling(state, number, offset) ? null : table.at(offset);
-  return job?.state === "waiting" && !job.isSuspended ? cancellingJobWith(state, group, id!) : null;
+  const isWaiting = (job?.state === "waiting" || job?.state === "blocked") && !job.isSuspended;
+  return isWaiting ? awaitedWithId(state, owner, offset, id!) : null;
 }
 
 /** Returns one address for each waiting job of a group: that of the cancelled job it waits for. */
@@ -52,18 +61,46 @@ export function awaitedJobsOf(state: StepState, { name, sharePartitions }: WorkG
     [...state.records.of(number)?.cancelled ?? []]
       .flatMap((offset) => results?.idOf(number, offset)?.id ?? [])
   );
-  return [...new Set(ids)].flatMap((id) => [...results!.unfinishedWith(id)]).flatMap((job) =>
-    jobAwaitedBy(state, state.sharePartition(job.sharePartition)!, job.offset) ?? []
-  );
+  return [...new Set(ids)].flatMap((id) => [...results!.unfinishedWith(id)]).flatMap((job) => {
+    const awaited = jobAwaitedBy(state, state.sharePartition(job.sharePartition)!, job.offset);
+    return awaited?.isCancelled ? [awaited.address] : [];
+  });
 }
 
-function cancellingJobWith(state: StepState, group: string, id: string): string | null {
-  for (const { sharePartition, offset } of state.results.of(group)?.unfinishedWith(id) ?? []) {
-    if (!isCancelling(state, sharePartition, offset)) continue;
+function awaitedWithId(
+  state: StepState,
+  owner: SharePartition,
+  own: number,
+  id: string,
+): AwaitedJob | null {
+  const others = state.results.of(owner.group)?.unfinishedWith(id) ?? [];
+  for (const { sharePartition, offset } of others) {
+    const isCancelled = isCancelling(state, sharePartition, offset);
+    if (!isCancelled && !(sharePartition === owner.number && yields(state, owner, own, offset))) {
+      continue;
+    }
     const { topic, partition } = state.sharePartition(sharePartition)!;
-    return formatJobAddress({ topic, partition, offset });
+    return { address: formatJobAddress({ topic, partition, offset }), isCancelled };
   }
   return null;
+}
+
+/**
+ * A job that has lost its id goes before all later jobs with that id. If it is retried after its
+ * death, one of them may be running already, and then it is the one that waits.
+ */
+function yields(
+  { records }: StepState,
+  { number, table }: SharePartition,
+  own: number,
+  other: number,
+): boolean {
+  const stored = records.of(number);
+  if (other === own || !stored?.succeeded.has(Math.min(own, other))) return false;
+  // The id of a child is only a label, which it may share with the parent that waits for it.
+  if (stored.records.get(Math.max(own, other))?.link) return false;
+  const job = table.at(other)!;
+  return other < own ? !isDead(job) : job.state === "leased";
 }
 
 function isCancelling({ records }: StepState, sharePartition: number, offset: number): boolean {

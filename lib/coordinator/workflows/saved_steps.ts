@@ -143,7 +143,8 @@ function hasValidChildren({ kind, children, token, endedAtMs }: SavedRecord["ste
 function isValidNotice(notice: Notice, { group, topic }: StepsPage): boolean {
   const { kind, ending } = notice;
   if (senderOf(notice) !== group || receivingJobOf(notice).topic !== topic) return false;
-  return ending === null ? kind === "cancel" : kind === "ended" && isValidEnding(ending);
+  if (ending === null) return kind === "cancel" || kind === "abort";
+  return kind === "ended" && isValidEnding(ending);
 }
 
 function isValidEnding({ value, error }: ChildEnding): boolean {

@@ -4,6 +4,7 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
+import { CANCELLATION_WAITS_LEVEL, SINGLETON_JOBS_LEVEL } from "../../base/levels.ts";
 import {
   BACKDATED_STATE_LEVEL,
   LARGE_VALUES_LEVEL,
@@ -21,6 +22,7 @@ import {
   WRITE_KINDS,
 } from "../../protocol/jobs/job_steps.ts";
 import { type ParentLink, parentLink } from "../../protocol/jobs/parent_link.ts";
+import { successionKind } from "../../protocol/jobs/singletons.ts";
 import { bytesOfLink } from "./job_record.ts";
 import { endMessage, mismatch } from "../../protocol/jobs/job_versions.ts";
 import { valueReference, valueReferenceField } from "../../protocol/jobs/large_values.ts";
@@ -143,6 +145,15 @@ export type MismatchWrite = t.Decoded<typeof mismatchWrite>;
 const signalTransfer = t.record({ from: t.record(jobFields), to: t.record(jobFields) });
 export type SignalTransfer = t.Decoded<typeof signalTransfer>;
 
+const cancellation = t.record({
+  ...jobFields,
+  /** Whether the job and its descendants end without waiting for their handlers. */
+  isForced: t.since(CANCELLATION_WAITS_LEVEL, t.flag, false),
+});
+
+/** A job whose id a singleton job has taken. */
+const succession = t.record({ ...jobFields, id: t.text, kind: successionKind });
+
 /** The parts of an entry. Each is a list, and they are applied in this order. */
 export const entrySteps = t.record({
   /** The topics whose restores have ended. A topic that is not open has been deleted. */
@@ -170,10 +181,12 @@ export const entrySteps = t.record({
   runEnds: t.since(WORKFLOWS_LEVEL, t.nullable(t.list(runEnd)), null),
   transfers: t.since(WORKFLOWS_LEVEL, t.nullable(t.list(signalTransfer)), null),
   mismatches: t.since(WORKFLOW_VERSIONS_LEVEL, t.nullable(t.list(mismatchWrite)), null),
-  /** The running jobs that are cancelled when their deliveries end. */
-  cancellations: t.since(WORKFLOW_VERSIONS_LEVEL, t.nullable(t.list(t.record(jobFields))), null),
+  /** The jobs that are cancelled when their deliveries and their children have ended. */
+  cancellations: t.since(WORKFLOW_VERSIONS_LEVEL, t.nullable(t.list(cancellation)), null),
   /** This part precedes the writes, for which it makes room. */
   movedValues: t.since(LARGE_VALUES_LEVEL, t.nullable(t.list(movedValue)), null),
+  /** This part follows the cancellations. */
+  successions: t.since(SINGLETON_JOBS_LEVEL, t.nullable(t.list(succession)), null),
 });
 export type EntrySteps = t.Decoded<typeof entrySteps>;
 type Part = keyof EntrySteps;
@@ -213,6 +226,7 @@ export class StepBatch {
       mismatches: null,
       cancellations: null,
       movedValues: null,
+      successions: null,
     };
     const parts = this.parts as Record<Name, ItemOf<Name>[] | null>;
     (parts[part] ??= []).push(item);

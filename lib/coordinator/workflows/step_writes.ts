@@ -15,11 +15,11 @@ import {
   awaitsChunks,
   emptyRecord,
   isOpen,
-  isVersioned,
   type JobRecord,
   lifetimeOf,
   measured,
   openChildSteps,
+  outlastsCancellation,
   startingVersionOf,
   stepNamed,
   type StoredStep,
@@ -56,7 +56,7 @@ export function applyWrite(context: StepContext, write: StepWrite): void {
   if (kind === "version") return;
   const endsRun = kind === "restart" || isWaitKind(kind);
   // A job that is being cancelled must neither create children nor send the messages of its run.
-  if (endsRun && isVersioned(record) && awaitsCancellation(record)) {
+  if (endsRun && outlastsCancellation(record, context.level) && awaitsCancellation(record)) {
     return context.change(owner, "release", offset, { delivery });
   }
   if (kind === "restart") return applyRestart(context, owner, record, write);

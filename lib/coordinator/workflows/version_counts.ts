@@ -1,6 +1,7 @@
 /** This module counts the jobs of a workflow by version, and those that its workers cannot continue. */
 
 import {
+  followerReason,
   type JobVersions,
   type Obstacle,
   replacementReason,
@@ -22,10 +23,12 @@ export function obstacleOf(
   owner: SharePartition,
   offset: number,
 ): Obstacle | null {
-  const awaits = jobAwaitedBy(machine, owner, offset);
-  if (awaits !== null) {
+  const awaited = jobAwaitedBy(machine, owner, offset);
+  if (awaited !== null) {
+    const { address: awaits, isCancelled } = awaited;
     const { ordered } = machine.group(owner.group)!.settings;
-    return { kind: "postponed", reason: replacementReason(awaits, ordered), awaits };
+    const reason = isCancelled ? replacementReason(awaits, ordered) : followerReason(awaits);
+    return { kind: "postponed", reason, awaits };
   }
   const record = machine.records.get(owner.number, offset);
   const state = record && owner.table.at(offset)?.state;

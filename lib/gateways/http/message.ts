@@ -39,6 +39,7 @@ export interface HttpRequest {
     readonly "trilog-cluster"?: string | string[] | undefined;
     readonly "trilog-knows-failures"?: string | string[] | undefined;
     readonly "trilog-takes-deaths"?: string | string[] | undefined;
+    readonly "trilog-knows-cancelling"?: string | string[] | undefined;
     readonly "trilog-knows-large-values"?: string | string[] | undefined;
     readonly "trilog-knows-library-entries"?: string | string[] | undefined;
     readonly "trilog-pin"?: string | string[] | undefined;

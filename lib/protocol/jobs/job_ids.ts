@@ -16,7 +16,7 @@ export const ID_HEADER = "trilog-id";
 /** The maximum size of a job id in UTF-8. */
 export const MAX_ID_BYTES = 512;
 
-const uniqueFields = {
+export const uniqueFields = {
   /** A record batch with exactly one message. */
   batch: t.binary,
   /** The 128-bit hash of the id. */
@@ -38,7 +38,7 @@ const mergedRequests = t.record({
   uniqueForMs: t.list(t.whole),
 });
 
-const appendedFields = {
+export const appendedFields = {
   /** The offset of the new message or, for a duplicate, of the original one. */
   offset: t.whole,
   /** Whether another request had already used the id, so that nothing was appended. */

@@ -362,10 +362,11 @@ export type WireTimeline = ResponseOf<typeof jobTimelineMethod>;
 
 /**
  * A message between the coordinators of a parent and its child. `ended` goes to the parent's group.
- * `cancel` and `check` go to the child's group, which answers a check only if the child is lost.
+ * The others go to the child's group, which answers a check only if the child is lost. `abort` is a
+ * cancellation with `force`, and needs feature level 10.
  */
 export const notice = t.record({
-  kind: t.word("ended", "cancel", "check"),
+  kind: t.word("ended", "cancel", "check", "abort"),
   link: parentLink,
   child: groupJob,
   /** It is null unless the kind is `ended`. */

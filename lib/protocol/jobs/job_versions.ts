@@ -1,6 +1,7 @@
 /** PURE. This module declares what lets the job of a workflow outlive the releases of its code. */
 
 import * as t from "../../base/encoding/codec.ts";
+import { CANCELLATION_WAITS_LEVEL, SINGLETON_JOBS_LEVEL } from "../../base/levels.ts";
 import { CHILD_PROGRESS_LEVEL } from "../../base/levels.ts";
 import { AWAITED_JOBS_LEVEL, WORKFLOW_VERSIONS_LEVEL } from "../../base/stored_levels.ts";
 import { partitionFields, readMethod, type ResponseOf } from "../method.ts";
@@ -41,7 +42,7 @@ export const OBSTACLE_KINDS = ["held", "stopped", "postponed"] as const;
 export type Obstacle = {
   readonly kind: typeof OBSTACLE_KINDS[number];
   readonly reason: string;
-  /** The address of the cancelled job, if a postponed job waits for one and not for a version. */
+  /** The address of the job with the same id for whose end a postponed job waits, if it does. */
   readonly awaits?: string;
 };
 
@@ -64,9 +65,14 @@ export const obstacleField = t.since(WORKFLOW_VERSIONS_LEVEL, t.nullable(obstacl
 
 /** Returns why a job is postponed that has the id of a cancelled one. Order rules out `force`. */
 export function replacementReason(address: string, isOrdered: boolean): string {
-  return `it has the same id as the cancelled job ${address}, and starts when that job has ` +
-    "finished its running " +
-    `steps${isOrdered ? "" : `. If a step hangs, cancel ${address} by that address with force`}`;
+  const advice = isOrdered ? "" : `. If one hangs, cancel ${address} by that address with force`;
+  return `it has the same id as the cancelled job ${address}, and starts when the handler and the ` +
+    `children of that job have ended${advice}`;
+}
+
+/** Returns why a singleton job is postponed while another job with its id runs. */
+export function followerReason(address: string): string {
+  return `it has the same id as the job ${address}, and starts when that job has ended`;
 }
 
 /** Returns why jobs are postponed that need a worker with some version. */
@@ -86,7 +92,7 @@ const shownFields = {
   state: t.nullable(t.text),
   /** Whether a message was sent at the job's death, so that the job cannot be retried. */
   isCleanedUp: t.flag,
-  /** Whether the job is cancelled as soon as its delivery ends. */
+  /** Whether the job is cancelled as soon as its delivery and its children have ended. */
   isCancelling: t.flag,
   mismatch: t.nullable(mismatch),
 } as const;
@@ -99,6 +105,13 @@ export const lifetime = t.record({
   signalIds: t.list(t.token),
   /** The delivery that the last restart has ended, or 0. */
   restartedDelivery: t.whole,
+  /** Whether a pending cancellation has been passed on to the job's children. */
+  hasCancelledChildren: t.since(CANCELLATION_WAITS_LEVEL, t.flag, false),
+  /**
+   * Is set once a singleton job has taken the id. The job is `followed` if the sender of that job may
+   * cancel jobs, and otherwise `displaced`.
+   */
+  succession: t.since(SINGLETON_JOBS_LEVEL, t.nullable(t.word("followed", "displaced")), null),
   /** The JSON text of the progress that the job had reported when it last began a wait. */
   progress: t.since(CHILD_PROGRESS_LEVEL, t.nullable(t.text), null),
 });

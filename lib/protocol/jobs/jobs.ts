@@ -162,7 +162,7 @@ export const changeJobsMethod = method(
     skipsOriginals: t.since(RETIRED_JOBS_LEVEL, t.flag, false),
     /** Whether to skip the dead children whose parents already know that they failed. */
     skipsReported: t.since(WORKFLOWS_LEVEL, t.flag, false),
-    /** Whether a running job with a version is cancelled without waiting for its running steps. */
+    /** Whether a job is cancelled without waiting for its handler and its children. */
     force: t.since(WORKFLOW_VERSIONS_LEVEL, t.flag, false),
   },
   {
@@ -175,7 +175,7 @@ export const changeJobsMethod = method(
     originals: t.since(RETIRED_JOBS_LEVEL, t.whole, 0),
     /** The number of such children among the other jobs of a retry, whether they were skipped or not. */
     reported: t.since(WORKFLOWS_LEVEL, t.whole, 0),
-    /** The number of changed jobs that are cancelled only once their running steps are stored. */
+    /** The number of changed jobs that end only once their handlers and their children have ended. */
     cancelling: t.since(WORKFLOW_VERSIONS_LEVEL, t.whole, 0),
     /** The number of dead jobs that were not retried, because their clean-up messages were sent. */
     cleanedUp: t.since(WORKFLOW_VERSIONS_LEVEL, t.whole, 0),

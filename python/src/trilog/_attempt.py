@@ -134,6 +134,8 @@ class Attempt:
         self.is_waiting = False
         #: Whether the job is cancelled as soon as this attempt ends.
         self.is_cancelling = False
+        #: Whether a cancellation has told the handler to stop. The lease lasts until it has.
+        self.is_cancelled = False
         self.match = RecordMatch(job)
         #: The hold that has replaced the attempt's own outcome.
         self.hold: Hold | None = None
@@ -214,6 +216,13 @@ class Attempt:
             return False
         self.interrupt(now)
         return True
+
+    def cancel(self, now: float) -> None:
+        """A running step is stored first, so its handler is told at a later renewal."""
+        self.is_cancelling = True
+        if self.end_reason is None and not self.unstored_steps and not self.is_waiting:
+            self.is_cancelled = True
+            self.interrupt(now)
 
     @property
     def may_succeed_late(self) -> bool:

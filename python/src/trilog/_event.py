@@ -195,6 +195,9 @@ class BaseEvent(Generic[Input]):
     def _publish(self, data: object, options: AddOptions) -> Operation[Published]:
         text = self._definition.encode(data, "publish an event with this data")
         message = message_of(text, options, AddOptions)
+        if "singleton" in message:
+            reason = "an event reaches several subscriptions. Add the job to a queue instead"
+            raise invalid("use option singleton", reason)
         if not self._definition.connection.is_traced:
             stored = yield from self._store(message)
             return Published(stored["address"], stored["duplicate"])

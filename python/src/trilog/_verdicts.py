@@ -40,6 +40,8 @@ def is_final_failure(attempt: Attempt, error: BaseException) -> bool:
 
 
 def _verdict_of_one(attempt: Attempt, error: BaseException) -> Verdict:
+    if attempt.is_cancelled:
+        return Verdict("release", Release(delay=0), 0)
     if isinstance(error, PermanentError):
         return Verdict("reject", error)
     if isinstance(error, Retry | Release):

@@ -7,7 +7,7 @@ import { smallScenario } from "../jobs/results/scenario.ts";
 export const QUIET = { onError() {}, stopOnSignal: false };
 
 /** `deploy` replaces the worker of the workflow `orders`, and `steps` runs steps that record effects. */
-export function releaseScenario(run, settings = {}) {
+export function releaseScenario(run, settings = {}, limitMs?: number) {
   return smallScenario(async (world) => {
     const { client, wait } = world;
     const release = (version, options = {}) =>
@@ -34,5 +34,5 @@ export function releaseScenario(run, settings = {}) {
       versions: () =>
         callCoordinatorOf(client, "orders", jobVersionsMethod, { group: "orders" }, 5_000),
     });
-  });
+  }, limitMs);
 }

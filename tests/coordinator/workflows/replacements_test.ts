@@ -62,7 +62,7 @@ Deno.test("the job, the page and explain name the cancelled job, which force the
       const job = await orders.get(next.address);
       assertEquals([job.attempts, job.obstacle.awaits], [0, old.address]);
       assertStringIncludes(job.obstacle.reason, `cancel ${old.address} by that address with force`);
-      assertEquals(waitReason(job, {}, {}), `waits for the cancelled job ${old.address} to end`);
+      assertEquals(waitReason(job, {}, {}), `waits for the job ${old.address} with its id to end`);
       const findings = await findingsOf(client);
       assertEquals(findings.map(({ code }) => code), ["jobs_await_cancelled"]);
       assertStringIncludes(findings[0].text, `1 job until the cancelled job ${old.address}`);

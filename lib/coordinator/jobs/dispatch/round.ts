@@ -20,6 +20,8 @@ export interface Round {
   /** The log time at the start of the round. */
   readonly nowMs: LogMs;
   readonly time: Dates;
+  /** The feature level of the coordinator's log. */
+  readonly level: number;
   readonly limits: ServerLimits;
   readonly marks?: Marks | undefined;
 }

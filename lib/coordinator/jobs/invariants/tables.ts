@@ -121,7 +121,7 @@ function checkRecords(machine: GroupMachine, owner: SharePartition): number {
   for (const total of ["bytes", "earlyBytes", ...counts] as const) {
     assert(stored[total] === counted[total], `${total} of a share partition equals its records`);
   }
-  for (const set of ["parents", "cancelled", "newChildren", "mismatched"] as const) {
+  for (const set of ["parents", "cancelled", "succeeded", "newChildren", "mismatched"] as const) {
     const isEqual = stored[set].symmetricDifference(counted[set]).size === 0;
     assert(isEqual, `${set} of a share partition equals its records`);
   }

@@ -41,15 +41,19 @@ export function rerunInPlaceOf(
   return isGone || rerun.state !== "cancelled" ? { topic, partition, offset, raftGroupId } : null;
 }
 
-/** Removes the dead jobs that have a rerun from ranges of dead jobs, and counts them. */
+/** Removes and counts the dead jobs whose work a rerun or a singleton job has taken over. */
 export function withoutOriginals(
   context: StatusContext,
+  records: GroupMachine["records"],
   ranges: readonly ExpectedJobs[],
 ): { readonly jobs: ExpectedJobs[]; readonly originals: number } {
   const owners = ownersOf(context);
   const { kept, removed } = without(
     ranges,
-    ({ sharePartition }, offset) => rerunOf(context, sharePartition, offset, owners) !== null,
+    ({ sharePartition }, offset) =>
+      (owners.has(sharePartition) &&
+        records.get(sharePartition, offset)?.lifetime?.succession === "followed") ||
+      rerunOf(context, sharePartition, offset, owners) !== null,
   );
   return { jobs: kept, originals: removed };
 }

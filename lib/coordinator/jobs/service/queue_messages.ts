@@ -7,6 +7,7 @@ import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 import {
   FIRST_SINGLE_BATCH_PRODUCER_ID,
   producerOf,
+  readBatchHeader,
 } from "../../../protocol/batch/batch_header.ts";
 import { type BatchRecord, endOffsetOf } from "../../../protocol/batch/batch_reader.ts";
 import { RangeSelection } from "../../../protocol/batch/range_selection.ts";
@@ -25,6 +26,7 @@ import {
   type PartitionRef,
 } from "../../../protocol/mod.ts";
 import { deadLetterOf, type Death } from "../failures/dead_letter_message.ts";
+import { isSealed } from "../../../protocol/jobs/singletons.ts";
 import type { FetchedRanges, FetchedRecords, MessageSource } from "../message_source.ts";
 import type { SharePartition } from "../table/work_group.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../../base/server_limits.ts";
@@ -102,7 +104,10 @@ export class QueueMessages implements MessageSource {
       if (records.length === 0 && last !== undefined && endOffsetOf(last) < fetched.endOffset) {
         return await this.read(topicPartition, endOffsetOf(last));
       }
-      return { records, startOffset: fetched.startOffset, endOffset: fetched.endOffset };
+      const { batches, startOffset, endOffset } = fetched;
+      const sealed = batches.map((batch) => readBatchHeader(batch)).filter(isSealed);
+      const sealedOffsets = new Set(sealed.map(({ baseOffset }) => baseOffset));
+      return { records, startOffset, endOffset, sealedOffsets };
     } catch (thrown) {
       return await this.read(topicPartition, await this.startAfter(topicPartition, offset, thrown));
     }

@@ -91,6 +91,10 @@ export function isUnstarted({ state, wasDelivered }: JobProperties): boolean {
   return (state === "waiting" || state === "blocked") && !wasDelivered;
 }
 
+export function isDead({ state }: Pick<JobProperties, "state">): boolean {
+  return state === "dead" || state === "copied";
+}
+
 // From its lowest bit on, a tag holds the state, the priority, three flags, the attempts and one more
 // flag.
 const STATE_BITS = 0b111;
@@ -111,7 +115,7 @@ export function tagOf(job: JobProperties): number {
 
 export function jobRangeOf({ from, to, tag, value }: Span): JobRange {
   const state = STATES[tag & STATE_BITS];
-  const isDead = state === "dead" || state === "copied";
+  const hasDied = state === "dead" || state === "copied";
   const wasRevived = tag >= REVIVED;
   return {
     from,
@@ -119,8 +123,8 @@ export function jobRangeOf({ from, to, tag, value }: Span): JobRange {
     state,
     attempts: Math.floor((wasRevived ? tag - REVIVED : tag) / ATTEMPT),
     deliveryId: state === "leased" ? value : 0,
-    dueAtMs: state === "leased" || isDead ? 0 : value,
-    diedAtMs: isDead ? value : 0,
+    dueAtMs: state === "leased" || hasDied ? 0 : value,
+    diedAtMs: hasDied ? value : 0,
     priority: PRIORITIES[tag >>> PRIORITY_SHIFT & 0b11],
     isSuspect: (tag & SUSPECT) !== 0,
     isPrefetched: (tag & PREFETCHED_OR_SUSPENDED) !== 0 && state === "leased",

@@ -198,7 +198,7 @@ const obstacle = record("JobObstacle", {
     "A `held` job does not match its handler, and loses no attempts. A `stopped` one has lost an attempt for that. A `postponed` one waits for a worker with a higher version, or for the job in `awaits`.",
   ),
   reason: required(text, "The cause and the remedy."),
-  awaits: optional(text, "The address of a cancelled job with the same id, which must end first."),
+  awaits: optional(text, "The address of a job with the same id, which must end first."),
 });
 
 export const obstacleField = optional(
@@ -469,11 +469,14 @@ export const GROUP_ROUTES = {
     ...changeJobs,
     takes: {
       ...changeJobs.takes,
-      free_id: optional(flag, "Whether new jobs can use the ids. By default, only `id` frees one."),
+      free_id: optional(
+        flag,
+        "Whether new jobs can use the ids. The default is true, except in a subscription.",
+      ),
       free_finished_id: optional(flag, "With `id`, frees it even if the job is already finished."),
       force: optional(
         flag,
-        "Whether a running job with a version is cancelled without waiting for its running steps.",
+        "Whether the jobs and their children end without waiting for their handlers.",
       ),
     },
     answers: {
@@ -481,7 +484,7 @@ export const GROUP_ROUTES = {
       freed_ids: optional(whole, "The number of ids that were freed. It is absent if none was."),
       cancelling: optional(
         whole,
-        "The number of the counted jobs that run on until their running steps are stored. It is absent if 0.",
+        "The number of the counted jobs that end only once their handlers and children have ended. It is absent if 0.",
       ),
     },
     operation: "cancelJobs",

@@ -1,5 +1,6 @@
 /** PURE. This module declares the routes that send and stream messages, and their common fields. */
 
+import { SINGLETON_MODES } from "../../../protocol/jobs/singletons.ts";
 import { limits } from "../../../base/limits.ts";
 import { MAX_DELAY_MS } from "../../../protocol/jobs/delays.ts";
 import { PRIORITIES } from "../../../protocol/jobs/work.ts";
@@ -74,6 +75,12 @@ export const ONE_BODY = { json: ["text", "base64"], text: ["base64"] };
 const messageFields = {
   ...content,
   id: optional(jobId, "The id of the job. A second message with the same id is not stored."),
+  singleton: optional(
+    word(...SINGLETON_MODES),
+    "Keeps at most one active job for the id in a queue. If one exists, `skip` adds nothing, " +
+      "`replace` cancels it, and `follow` cancels it unless it has started. The new job starts when " +
+      "that one has ended. `replace` and `follow` need the permission `consume`.",
+  ),
   delay_seconds: optional(delay, "The time until the job is due."),
   expires_in_seconds: optional(delay, "The job is skipped once it has been due for this long."),
   unique_for_seconds: optional(
@@ -82,7 +89,7 @@ const messageFields = {
       "any other topic from the time at which the job is due.",
   ),
 };
-const needs = { unique_for_seconds: "id" };
+const needs = { unique_for_seconds: "id", singleton: "id" };
 
 const ownRequestId = optional(
   requestId.schema,

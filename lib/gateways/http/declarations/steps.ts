@@ -107,7 +107,10 @@ const jobLifetime = record("JobLifetime", {
     flag,
     "Whether the dead job has sent its clean-up messages, so that it cannot be retried.",
   ),
-  cancelling: required(flag, "Whether the job is cancelled once its running steps are stored."),
+  cancelling: required(
+    flag,
+    "Whether the job is cancelled once its handler and its children have ended.",
+  ),
   mismatch: required(
     nullable(record("JobMismatch", {
       reason: required(text, "The step that the code did not call, and the remedy."),

@@ -208,8 +208,13 @@ const death = {
   ),
 };
 
+const cancelling = optional(
+  flag,
+  "True if the job of a renewal is cancelled. Store a running step, stop, and then release the job.",
+);
+
 const results = optional(
-  list(record("JobResult", { job, ...resultFields, ...death })),
+  list(record("JobResult", { job, ...resultFields, ...death, cancelling })),
   "One result for each item of `jobs`, in the same order.",
 );
 
@@ -327,7 +332,13 @@ export const WORKER_ROUTES = {
     operation: "renewJobs",
     effect: fencedBy("the lease"),
     does: "renew the lease of a job, and report its progress",
-    answers: { lease_seconds: leaseSeconds, results },
+    headers: {
+      "Trilog-Knows-Cancelling": optional(
+        text,
+        "With `true`, the worker handles `cancelling`. Otherwise a cancelled job without a version's steps is `fenced`.",
+      ),
+    },
+    answers: { lease_seconds: leaseSeconds, cancelling, results },
     failure: { lease_seconds: { ...leaseSeconds, isOptional: true }, results },
   },
   "POST /topics/{topic}/groups/{group}/done": {

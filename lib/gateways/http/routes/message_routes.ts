@@ -113,9 +113,10 @@ function contentOf(messages: readonly NewMessage[]): string {
 }
 
 function jobOf(message: NewMessage, nowMs: number): EncodedJob {
-  const { id, key, headers, priority } = message;
+  const { id, singleton, key, headers, priority } = message;
   return encodeJob(bodyOf(message), {
     id,
+    singleton,
     key,
     headers,
     priority,

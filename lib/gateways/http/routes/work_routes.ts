@@ -218,11 +218,16 @@ async function renew(
       value === undefined ? [] : [{ ...delivery, value }]
     );
     const progress = reported.length === 0 ? null : reported;
-    const { lost, leaseMs } = await sendWorkRequest(client, exchange, { worker, leased, progress });
-    leasesMs.push(leaseMs);
-    const lostNames = new Set(lost.map((delivery) => formatJobName(worker, delivery)));
-    return ({ delivery }) =>
-      lostNames.has(formatJobName(worker, delivery)) ? lostError("renew the lease of the job") : {};
+    const response = await sendWorkRequest(client, exchange, { worker, leased, progress });
+    leasesMs.push(response.leaseMs);
+    const [lost, cancelling] = [response.lost, response.cancelling ?? []]
+      .map((list) => new Set(list.map((delivery) => formatJobName(worker, delivery))));
+    const knowsCancelling = exchange.headers["trilog-knows-cancelling"] === "true";
+    return ({ delivery }) => {
+      const name = formatJobName(worker, delivery);
+      if (cancelling.has(name) && (knowsCancelling || !lost.has(name))) return { cancelling: true };
+      return lost.has(name) ? lostError("renew the lease of the job") : {};
+    };
   });
   const lease = leasesMs.length === 0 ? {} : { lease_seconds: Math.min(...leasesMs) / 1_000 };
   if (input.jobs === undefined) return singleResponse(results[0], lease);

@@ -129,7 +129,7 @@ export const STEP_FINDINGS = {
   },
   jobs_await_cancelled: {
     level: "busy",
-    meaning: "A job waits until a cancelled job with its id has finished its running steps.",
+    meaning: "A job waits until a cancelled job with its id has ended, together with its children.",
     label: "replacing jobs",
   },
   outbox_full: {

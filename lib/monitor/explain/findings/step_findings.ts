@@ -136,9 +136,10 @@ function waitingReplacements({ group, terms, replacements }: Report): Statement 
   return {
     code: "jobs_await_cancelled",
     text: `${terms.leading} postpones ${counted(count, "job")} until ${subject} ended`,
-    fact: "lets a cancelled job finish its running steps before it starts the new job with the " +
+    fact: "lets a cancelled job and its children end before it starts the new job with the " +
       "same id",
-    advice: "If a step hangs, cancel the old job with --force, unless the queue is ordered. Use " +
+    advice:
+      "If a handler hangs, cancel the old job with --force, unless the queue is ordered. Use " +
       "its address, because the id now refers to the new job. To see the old one",
     args: `job show ${argumentWord(group)} ${argumentWord(awaited)}`,
   };

@@ -45,7 +45,9 @@ class Ledger:
         self._deaths: list[Fields] = []
         self.assignments: list[Assignment] = []
         self._deadlines = Deadlines(leases, self._give_up) if abort_when_cut_off else None
-        self.renewals = Renewals(leases, self._lose, self.leave_cluster, self._deadlines)
+        self.renewals = Renewals(
+            leases, self._lose, self._cancel, self.leave_cluster, self._deadlines
+        )
         self.reports = Reports(leases, on_change)
 
     def demand(self) -> Fields | None:
@@ -222,6 +224,11 @@ class Ledger:
             self._leases.names -= names
             self._leases.identity.record_forgotten_jobs()
             self._lose(names)
+
+    def _cancel(self, names: set[str]) -> None:
+        for assignment in self.assignments:
+            if cancelled := names & assignment.open:
+                assignment.process.link.send(("cancelling", assignment.number, cancelled))
 
     def _lose(self, names: set[str]) -> None:
         for assignment in self.assignments:

@@ -14,6 +14,7 @@ from .leases import BATCH_CHARACTERS, INVALID_ITEM, Leases, size_of
 from .wakeup import Wakeup
 
 _PROGRESS_INTERVAL = 0.25
+_CAPABILITIES = {"trilog-knows-cancelling": "true"}
 
 
 class Renewals:
@@ -21,11 +22,13 @@ class Renewals:
         self,
         leases: Leases,
         on_lost: Callable[[set[str]], None],
+        on_cancelling: Callable[[set[str]], None],
         on_restored: Callable[[str], None],
         deadlines: Deadlines | None,
     ) -> None:
         self._leases = leases
         self._on_lost = on_lost
+        self._on_cancelling = on_cancelling
         self._on_restored = on_restored
         self._deadlines = deadlines
         self._progress: dict[str, object] = {}
@@ -69,7 +72,9 @@ class Renewals:
         # A server that hangs must leave time to renew the lease through another one.
         limit = min(RESPONSE_TIMEOUT, max(1, leases.seconds / 4))
         path = leases.queue.lease_path("renew")
-        request = Request("POST", path, {"jobs": items}, limit, limit * 4, cluster=cluster)
+        request = Request(
+            "POST", path, {"jobs": items}, limit, limit * 4, headers=_CAPABILITIES, cluster=cluster
+        )
         sent_at = _clock.monotonic()
         try:
             response = await leases.transport.send(request)
@@ -84,6 +89,7 @@ class Renewals:
         if self._deadlines is not None:
             renewed = (result["job"] for result in results if result["status"] == "success")
             self._deadlines.confirm(renewed, sent_at)
+        self._on_cancelling({result["job"] for result in results if result.get("cancelling")})
         refused = {result["job"] for result in results if result.get("code") == "fenced"}
         if fenced := refused - {leases.arriving}:
             leases.names -= fenced

@@ -246,6 +246,18 @@ class Dispatcher:
             if attempt.abort(None, {}, error, monotonic()) and attempt.started_at:
                 _log_interruption(attempt, reason)
 
+    def cancel(self, names: set[str]) -> None:
+        """Tells the handlers of cancelled jobs to stop, and releases the unstarted ones."""
+        with self._lock:
+            attempts = [*self._running.values(), *self._waiting]
+        for attempt in attempts:
+            if attempt.name not in names:
+                continue
+            if attempt.started_at:
+                attempt.cancel(monotonic())
+            else:
+                attempt.abort("release", AT_ONCE, ended_error(), monotonic())
+
     def supervise(self) -> None:
         """Applies the limits on time, and sets the alarm for the next."""
         now, unstarted = monotonic(), []

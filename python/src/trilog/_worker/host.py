@@ -210,6 +210,8 @@ class Host:
                 self._dispatchers[number].add_deaths(deaths, terms)
             case "lost", number, names:
                 self._dispatchers[number].lose(names)
+            case "cancelling", number, names:
+                self._dispatchers[number].cancel(names)
             case "reported", number, result:
                 self._dispatchers[number].hooks.after_report(result)
             case "log", level, text, fields:

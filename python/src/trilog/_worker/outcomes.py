@@ -51,6 +51,8 @@ def input_of(attempt: Attempt) -> Any:
 def complete(attempt: Attempt, job: BaseJob[Any], result: object) -> None:
     if attempt.end_reason is not None and not attempt.may_succeed_late:
         return
+    if attempt.is_cancelled and attempt.has_told_handler:
+        return fail(attempt, Release(delay=0))
     fields: Fields = {"run_seconds": round(monotonic() - attempt.started_at, 3)}
     try:
         require_finished_work(result, "complete the job")

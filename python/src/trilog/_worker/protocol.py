@@ -101,6 +101,8 @@ FromSupervisor = (
     | tuple[Literal["deaths"], int, list[Fields], Terms]
     # The names of the jobs whose leases could not be renewed.
     | tuple[Literal["lost"], int, set[str]]
+    # The names of the cancelled jobs, whose leases last until their handlers have ended.
+    | tuple[Literal["cancelling"], int, set[str]]
     # The cluster's response to one outcome.
     | tuple[Literal["reported"], int, Fields]
     # The grace period in seconds.

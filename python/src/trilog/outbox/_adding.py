@@ -74,6 +74,11 @@ def _message_of(queue: object, data: object, options: AddOptions) -> Fields:
     # After the commit, the relay could only mark the row.
     if message.get("priority", "normal") not in typing.get_args(Priority):
         raise invalid("use option priority", "it must be high, normal or low")
+    if "singleton" in message:
+        if message["singleton"] not in ("skip", "replace", "follow"):
+            raise invalid("use option singleton", "it must be skip, replace or follow")
+        if "id" not in message or isinstance(queue, BaseEvent):
+            raise invalid("use option singleton", "it needs a queue and the option id")
     return message
 
 

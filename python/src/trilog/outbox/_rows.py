@@ -11,7 +11,7 @@ from .._options import Fields
 #: No topic accepts more, so the data of a larger row is never loaded.
 MAX_DATA_BYTES = 16 * 2**20 + 64 * 2**10
 
-_PLAIN_OPTIONS = ("id", "key", "headers", "priority")
+_PLAIN_OPTIONS = ("id", "key", "headers", "priority", "singleton")
 #: The column `options` has the names and units of the TypeScript library.
 _DURATIONS = {
     "delayMs": "delay_seconds",

@@ -8,11 +8,11 @@ import { COORDINATOR_TOPIC } from "../../../../lib/protocol/mod.ts";
 import { World } from "../../../support/backup_world.ts";
 
 /** A cluster without replicas takes much less processor time. */
-export function smallScenario(test) {
-  return scenario(test, undefined, { managers: 1, brokers: 1 });
+export function smallScenario(test, limitMs?: number) {
+  return scenario(test, undefined, { managers: 1, brokers: 1 }, limitMs);
 }
 
-export async function scenario(test, level?: number, options = {}) {
+export async function scenario(test, level?: number, options = {}, limitMs = 300_000) {
   const world = await World.start(1, options, level);
   const { client } = world;
   const printed: string[] = [];
@@ -24,7 +24,7 @@ export async function scenario(test, level?: number, options = {}) {
     )!;
   const wait = (ms: number) => sleep(client.clock, ms);
   try {
-    await world.settle(test({ world, client, printed, coordinatorOf, wait }));
+    await world.cluster.settle(test({ world, client, printed, coordinatorOf, wait }), limitMs);
   } finally {
     console.error = error;
   }

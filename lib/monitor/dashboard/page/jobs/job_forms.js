@@ -48,22 +48,24 @@ export function queuesAndFieldsOf({ [SKIP_REPORTED]: skipsReported, ...queues })
   return [Object.keys(queues), { skip_reported: Boolean(skipsReported) }];
 }
 
+/** The states in which a cancelled job may have to wait for its handler or its children. */
+const MAY_WAIT = ["running", "suspended"];
+
 function ForceChoice() {
-  const text = "Do not wait for running steps. A job with a version otherwise stores them first, " +
-    "so that its messages at the end cannot overtake them.";
+  const text = "Do not wait for handlers and children. Messages at the end may then overtake them.";
   return html`<${Choice} name="force">${text}<//>`;
 }
 
 export function CancelDialog({ group, job: { address, state, id }, hasSteps, perform, close }) {
   const cancel = async ({ freeId, force }) => {
-    const request = { address, free_id: Boolean(freeId), ...force && { force: true } };
+    const request = { address, ...!freeId && { free_id: false }, ...force && { force: true } };
     const response = await changeJobs(group, "cancel", request);
     if (response.count === 0) {
       throw new Error(`Cannot cancel job ${address}: it has already finished`);
     }
     const freed = response.freed_ids > 0 ? " A new job can use its id." : "";
     const outcome = response.cancelling
-      ? "is cancelled once its running steps are stored"
+      ? "is cancelled once its handler and its children have ended"
       : "was cancelled";
     return withWarnings(`Job ${address} ${outcome}.${freed}`, response);
   };
@@ -73,10 +75,11 @@ export function CancelDialog({ group, job: { address, state, id }, hasSteps, per
       <p>The job is removed from ${group} and cannot be retried.${state === "running" &&
         " Its worker is told to stop, but may already have done the work."}${state ===
           "suspended" && " Its steps are deleted, and any open children are cancelled too."}</p>
-      ${hasSteps && state === "running" && html`<${ForceChoice} />`}
+      ${hasSteps && MAY_WAIT.includes(state) && html`<${ForceChoice} />`}
       ${id !== null && html`
         <${Choice}
-          name="freeId">Free the id ${printable(
+          name="freeId"
+          isChosen>Free the id ${printable(
             id,
           )}. Otherwise a new job with this id is dropped as a duplicate.<//>
       `}
@@ -92,12 +95,12 @@ export function BulkDialog({ group, verb, filter, count, hasSteps, perform, clos
     const response = await changeJobs(group, verb, {
       ...filter,
       ...(isRetry && state === "dead" ? { skip_reported: Boolean(skipsReported) } : {}),
-      ...(freeId ? { free_id: true } : {}),
+      ...(isRetry || freeId ? {} : { free_id: false }),
       ...(force ? { force: true } : {}),
       ...(includeMissingErrors ? { include_missing_errors: true } : {}),
     });
     const { cancelling = 0 } = response;
-    const marked = ` ${countJobs(cancelling)} will be cancelled once the running steps are stored.`;
+    const marked = ` ${countJobs(cancelling)} will be cancelled once the handlers have ended.`;
     const done = `${isRetry ? "Retried" : "Cancelled"} ${countJobs(response.count - cancelling)}.`;
     return withWarnings(
       cancelling > 0 ? done + marked : done,
@@ -123,9 +126,9 @@ export function BulkDialog({ group, verb, filter, count, hasSteps, perform, clos
           name="includeMissingErrors">Include the failed jobs whose errors are not all stored.<//>
       `}
       ${isRetry && state === "dead" && html`<${SkipReportedChoice} />`}
-      ${hasSteps && state === "running" && html`<${ForceChoice} />`}
+      ${!isRetry && hasSteps && MAY_WAIT.includes(state) && html`<${ForceChoice} />`}
       ${!isRetry &&
-        html`<${Choice} name="freeId">Free their ids, so that new jobs can use them.<//>`}
+        html`<${Choice} name="freeId" isChosen>Free their ids, so that new jobs can use them.<//>`}
       <//>
   `;
 }

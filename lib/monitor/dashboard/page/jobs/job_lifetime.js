@@ -41,7 +41,7 @@ export function Lifetime({ lifetime }) {
     "Version": versionText(lifetime),
     "Restarts": restarts > 0 && formatInteger(restarts),
     "Messages at the end": endMessagesText(lifetime.end_messages),
-    "Cancelling": lifetime.cancelling && "It ends once its running steps are stored.",
+    "Cancelling": lifetime.cancelling && "It ends once its handler and its children have ended.",
     "Cleaned up": lifetime.cleaned_up &&
       "It has sent its clean-up messages, so it cannot be retried.",
   }).filter(([, text]) => text);

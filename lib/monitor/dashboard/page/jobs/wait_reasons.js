@@ -13,7 +13,7 @@ const formatRate = ({ limit, periodMs }) => `${limit} per ${formatSeconds(period
  */
 export function waitReason(job, queue, limits) {
   if (limits === null || !WAITING_STATES.includes(job.state)) return null;
-  if (job.obstacle?.awaits) return `waits for the cancelled job ${job.obstacle.awaits} to end`;
+  if (job.obstacle?.awaits) return `waits for the job ${job.obstacle.awaits} with its id to end`;
   if (job.obstacle) {
     return `waits for ${job.obstacle.kind === "postponed" ? "a higher version" : "corrected code"}`;
   }
