@@ -319,6 +319,27 @@ def test_a_late_signal_reaches_the_next_wait_or_fails_without_an_effect(server, 
     assert queue.job(address).result(PATIENCE) == 2
 
 
+def test_a_waiting_parent_reports_its_children_its_progress_and_a_step(client, name, work):
+    queue, parts = client.queue(name), client.queue(f"{name}-parts", retries=0)
+    parts.handler(lambda job: 1 / job.data)
+
+    @queue.handler
+    def assemble(job):
+        job.step("draft", lambda _: "x" * 2_000_000)
+        job.progress({"phase": "parts"})
+        job.children("all", [parts.child(number) for number in range(job.data)])
+
+    work(queue, parts)
+    job = queue.add(3)
+    status = next(one for one in job.watch(PATIENCE) if one.children == trilog.ChildCounts(3, 2, 1))
+    assert (status.state, status.progress) == ("suspended", {"phase": "parts"})
+    assert len(job.step_value("draft")) == 2_000_000
+    with fails_with("no_such_step"):
+        job.step_value("all")
+    with fails_with("job_failed", "the limit is 1,000 at once"):
+        queue.add(1_001).result(PATIENCE)
+
+
 def test_a_replacement_starts_when_the_cancelled_job_has_ended(client, name, work):
     began, may_end = threading.Event(), threading.Event()
 

@@ -58,6 +58,7 @@ import { storeMutants } from "./store.ts";
 import { storeHttpMutants } from "./store_http.ts";
 import { ticketMutants } from "./tickets.ts";
 import { transactionMutants } from "./transactions.ts";
+import { lostAtWaitsMutants } from "./lost_at_waits.ts";
 import { lateCopyMutants } from "./late_copies.ts";
 import { workerMutants } from "./workers.ts";
 import { workflowVersionMutants } from "./workflow_versions.ts";
@@ -100,6 +101,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...sqsDeliveryMutants,
   ...transactionMutants,
   ...lateCopyMutants,
+  ...lostAtWaitsMutants,
   ...jobFailureMutants,
   ...deadLetterMutants,
   ...jobModelMutants,

@@ -132,6 +132,8 @@ class Attempt:
         #: Whether the handler may know of an abort, so that its return does not prove a success.
         self.has_told_handler = False
         self.is_waiting = False
+        #: The last progress as the fields of a renewal, because a wait must find it at the server.
+        self.progress: Fields | None = None
         #: Whether the job is cancelled as soon as this attempt ends.
         self.is_cancelling = False
         #: Whether a cancellation has told the handler to stop. The lease lasts until it has.

@@ -276,6 +276,11 @@ class _Handle:
             timeline["lifetime"] = response["lifetime"]
         return timeline
 
+    def _step_value(self, name: str) -> Operation[Any]:
+        fields = {**self._reference, "name": name}
+        request = Request("GET", self._queue.group_path("job", "step"), fields)
+        return (yield from self._send(request))["value"]
+
     def _history(self) -> Operation[JobHistory]:
         path = self._queue.group_path("job", "history")
         request = Request("GET", path, self._reference, _HISTORY_TIMEOUT)
@@ -332,6 +337,13 @@ class JobHandle(_Handle, Generic[Output]):
         """
         return self._run(self._timeline())
 
+    def step_value(self, name: str) -> Any:
+        """Returns the value of one step or cursor of an unfinished job in full, as plain JSON.
+
+        It raises `no_such_step` if the job has not stored that value, or is finished.
+        """
+        return self._run(self._step_value(name))
+
     def history(self) -> JobHistory:
         """Returns the input, result, errors, steps and log lines, without converting them.
 
@@ -371,6 +383,10 @@ class AsyncJobHandle(_Handle, Generic[Output]):
     async def timeline(self) -> dict[str, Any]:
         """See `JobHandle.timeline`."""
         return await self._run(self._timeline())
+
+    async def step_value(self, name: str) -> Any:
+        """See `JobHandle.step_value`."""
+        return await self._run(self._step_value(name))
 
     async def history(self) -> JobHistory:
         """See `JobHandle.history`."""

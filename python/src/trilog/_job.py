@@ -137,6 +137,7 @@ class BaseJob(Generic[Input]):
         The Jobs page draws `{"percent": 50}` as a bar.
         """
         plain = as_json(value, "report progress", _MAX_PROGRESS_BYTES)
+        self._attempt.progress = {"progress": plain}
         self._attempt.reporter.report_progress(self._attempt, plain)
 
     def log(self, *values: object) -> None:

@@ -78,6 +78,18 @@ class FailedAttempt:
 
 
 @dataclass(frozen=True)
+class ChildCounts:
+    """How far the children of a job's latest call of `children` have come."""
+
+    #: The number of children in the call.
+    total: int
+    #: The number of those that are done.
+    done: int
+    #: The number of those that are dead, cancelled, expired or lost. A retry can lower it.
+    dead: int
+
+
+@dataclass(frozen=True)
 class JobStatus(Generic[Result_co]):
     """The state of a job. It has `ended` if it is finished or dead."""
 
@@ -91,7 +103,7 @@ class JobStatus(Generic[Result_co]):
     ended: bool
     #: The number of attempts so far, including a running one.
     attempts: int
-    #: What the running attempt has last passed to `Job.progress`, or None.
+    #: What an unfinished job has last passed to `Job.progress`, in this attempt or before a wait.
     progress: Any
     #: The result of a job that is done.
     result: Result_co | None
@@ -109,6 +121,8 @@ class JobStatus(Generic[Result_co]):
     superseded: bool = False
     #: The address of that newer job, which may have been superseded in turn.
     successor: str | None = None
+    #: For an unfinished parent, how many children of its latest call are done and dead.
+    children: ChildCounts | None = None
 
 
 class JobFailedError(TrilogError):

@@ -143,6 +143,7 @@ export function statusFields(job: WireJobStatus): ValueOf<typeof jobStatus> {
     state: job.state,
     ended: hasEnded(job.state),
     progress: embedded(job.progress),
+    ...job.children && { children: { ...job.children } },
     ...endingFields(job),
     ready_at: optionalTime(job.readyAtMs),
   };

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any
 
-from .._errors import TrilogError, invalid
+from .._errors import PermanentError, invalid
 from .._json import convert
 from .._options import Duration, Fields, seconds_of
 from .._records import Child, ChildOutcome, Signal
@@ -112,7 +112,7 @@ def require_room_for_children(wait: Wait) -> None:
         )
     else:
         return
-    raise TrilogError("message_too_large", f"Cannot create the children of {wait.name!r}: {reason}")
+    raise PermanentError(f"Cannot create the children of {wait.name!r}: {reason}")
 
 
 def signal_of(answer: Fields | None) -> Signal | None:

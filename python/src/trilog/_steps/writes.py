@@ -67,6 +67,8 @@ def write(attempt: Attempt, route: str, name: str | None, fields: Fields) -> Ope
     restarts_timeout = route in ("step", "save")
     option = {"restart_timeout": True} if restarts_timeout else {}
     named = {} if name is None else {"name": name}
+    if route == "wait" and attempt.progress is not None and attempt.has_cluster:
+        yield from _send(attempt, "renew", attempt.progress)
     response = yield from _send(attempt, route, {**named, **fields, **option})
     attempt.is_cancelling |= response.get("cancelling", False)
     if name is not None and route == "step" and "error" not in fields:

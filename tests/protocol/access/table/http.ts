@@ -161,6 +161,7 @@ const jobRows: readonly Row[] = [
     })
   ),
   groupRow("GET /groups/{group}/job/timeline", { id: "welcome" }),
+  groupRow("GET /groups/{group}/job/step", { id: "welcome", name: "a" }),
   row(INSPECT, "POST /groups/{group}/job/download", async (user) => {
     return { group: await objects.workGroup(user), id: "welcome", ...firstPiece };
   }, { note: "all topics of the group" }),

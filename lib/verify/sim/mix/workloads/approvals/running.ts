@@ -187,6 +187,8 @@ export class RunningApprovals implements RunningWorkload {
         return subcode === "late_signal" ? false : null;
       });
       if (isStored === null) return;
+      const isDropped = !isStored && ledger.hasAllRules && !approval.consumed;
+      ledger.require(!isDropped, "Signals with one name queue up", () => data.address);
       if (isStored) approval.accepted.add(call);
       else await session.sleep(POLL_MS);
       if (isStored && approval.accepted.size > 1) ledger.count("further_votes");
