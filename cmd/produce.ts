@@ -18,8 +18,8 @@ export const command = defineCommand({
     "\n" +
     "With --input json, each line is a JSON object in the format that `consume\n" +
     "--json` prints. The field value is required and may be null. The fields key,\n" +
-    "headers, partition, time and encoding are optional. Other fields are ignored\n" +
-    "with a warning.\n" +
+    "headers, partition, time and encoding are optional. A field that `consume\n" +
+    "--json` does not print is refused.\n" +
     "\n" +
     "With --input jobs, each line is a JSON object with any JSON value as its value.\n" +
     "It may have key, headers, id, priority, delay, at, ttl, uniqueFor and singleton, whose\n" +

@@ -103,8 +103,8 @@ def test_tls_and_a_login_with_few_permissions(tmp_path, name, command, caplog):
             server.run("grant", "shop", permission, f"{web}-paid")
         paid = shop.event(f"{web}-paid")
         paid.subscription("receipt")
-        paid.publish(1)
-        assert f"Subscription {web}-paid.receipt does not exist" in caplog.text
+        with fails_with("not_authorized", f"subscription {web}-paid.receipt: it does not exist"):
+            paid.publish(1)
 
         server.run("revoke", "shop", "consume", name)
         assert worker.status() == 1

@@ -3,13 +3,17 @@
 import asyncio
 import functools
 import io
+import time
 from concurrent.futures import Future
 from dataclasses import dataclass
+from unittest import mock
 
 import pytest
 from processes import fails_with
 
 import trilog
+from trilog import _clock
+from trilog._worker.dispatcher import Dispatcher
 from trilog.testing import run_job
 
 
@@ -109,3 +113,22 @@ def test_an_option_that_the_settings_defeat_is_refused(client, name, settings, o
             call()
     queue.handler(lambda job: job.send(queue, 1, **options))
     assert reason in str(run_job(queue, 1).errors[0])
+
+
+def test_a_prefetched_job_does_not_start_after_its_expiry(client, name, monkeypatch):
+    sent, lifetime = [], mock.Mock(is_over=False)
+    queue, flags = client.queue(name)._definition, {"has_hard_timeout": False, "has_tasks": False}
+    dispatcher = Dispatcher(queue, 2, 0, sent.append, lifetime, mock.Mock(), **flags)
+    now_ms = int(time.time() * 1000)
+    # The cluster delivers a job after its expiry only if that job must run.
+    expiries = {"waited": now_ms + 3_600_000, "revived": now_ms - 1, "fresh": now_ms + 10**9}
+    jobs = [
+        {"job": name, "address": "q/0/0", "attempt": 1, "last_attempt": False}
+        | {"headers": {"trilog-expires": str(expiry)}}
+        for name, expiry in expiries.items()
+    ]
+    dispatcher.add(jobs, {"retries": 1, "keeps_results": True})
+    later = _clock.monotonic() + 7_200
+    monkeypatch.setattr("trilog._worker.dispatcher.monotonic", lambda: later)
+    assert [dispatcher.next().name, dispatcher.next().name] == ["revived", "fresh"]
+    assert [one[2:4] for one in sent] == [("waited", "release")]

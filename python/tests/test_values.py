@@ -144,7 +144,7 @@ def test_an_invalid_value_is_refused_with_its_place(text, reason):
         convert(Order, json.loads(text), "read")
 
 
-@pytest.mark.parametrize("value", [float("nan"), b"bytes", object(), "\ud800"])
+@pytest.mark.parametrize("value", [float("nan"), b"bytes", object()])
 def test_values_that_are_not_json_are_refused(value):
     with fails_with("invalid_argument"):
         as_json(value, "send")
@@ -185,3 +185,8 @@ def test_a_model_in_a_discriminated_union_accepts_what_it_accepts_alone():
     assert convert(list[pet], [value], "test") == [convert(Cat, value, "test")]
     with fails_with("invalid_argument"):
         convert(Annotated[int, pydantic.Field(gt=0)], "3", "test")
+
+
+def test_an_unpaired_surrogate_is_written_as_javascript_writes_it():
+    value = {"name": "caf\udce9 \\\ud83d é😀"}
+    assert dumps(value, "write") == '{"name":"caf\\udce9 \\\\\\ud83d é😀"}'

@@ -192,12 +192,11 @@ Deno.test("an option that the queue's settings would defeat is refused on every 
     const calls = [
       () => queue.add(1, options),
       () => queue.addMany([{ data: 1, ...options }]),
-      () => runJob(queue, () => {}, 1, options),
       () =>
         runJob(queue, (job) => job.send(queue, 1, options), 1).then(({ errors }) => {
           throw errors[0];
         }),
-      ...options.id ? [] : [
+      ...options.id ? [() => runJob(queue, () => {}, 1, options)] : [
         () => queue.child(1, options),
         () => queue.schedules.set("nightly", { cron: "0 3 * * *", ...options }),
       ],

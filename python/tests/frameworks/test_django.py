@@ -259,6 +259,16 @@ def test_an_argument_becomes_the_key_of_a_task(tasks, backend, name):
     assert [queue.cancel(key=key) for key in ("42", "public")] == [2, 1]
 
 
+def test_the_key_of_a_debounced_task_names_the_task(tasks):
+    with backend_of("debounced", {"debounce": trilog.Debounce(3_600)}):
+        task = tasks.synchronize.using(queue_name="debounced")
+        task.enqueue(1, 42)
+        with fails_with("invalid_argument", "so it has no priorities"):
+            task.using(priority=1).enqueue(2, 42)
+        queue = task_queue("debounced")
+        assert [queue.cancel(key=key) for key in ("42", "shop.tasks.synchronize:42")] == [0, 1]
+
+
 def test_jobs_continue_after_a_restart_of_postgresql(tasks, worker, postgres):
     def run_jobs(number, hook_input):
         with transaction.atomic():

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import dataclasses
 import json
 import os
 import sqlite3
@@ -118,6 +119,26 @@ def test_only_committed_rows_become_jobs(kind, url, db, path, queue):
     first, second = jobs_of(queue)
     assert (first["id"], first["key"], first["priority"]) == (id, "k", "high")
     assert (first["headers"]["h"], second["id"], second["state"]) == ("v", "own", "delayed")
+
+
+def test_a_relay_marks_the_rows_that_the_declared_type_refuses(db, path, client, name):
+    @dataclasses.dataclass
+    class Order:
+        id: int
+
+        def __post_init__(self):
+            if self.id == 503:
+                raise ConnectionError("the catalogue is down")
+
+    for data in ({"id": "one"}, {"id": 2}, {"id": 503}):
+        outbox.add(db, client.queue(name), data)
+    queue = client.queue(name, input=Order)
+    relay = outbox.Relay(lambda: sqlite3.connect(path), [queue])
+    assert relay.flush() == 2
+    relay.stop()
+    assert inputs_of(queue, 2) == [{"id": 2}, {"id": 503}]
+    [(error,)] = db.execute("SELECT error FROM trilog_outbox")
+    assert "the value.id is of type str, not int" in error
 
 
 def test_an_async_session_adds_rows(url, queue):

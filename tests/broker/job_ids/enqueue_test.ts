@@ -12,7 +12,7 @@ import { alterTopic, deleteTopic, jobsIn, refusalOf } from "./job_world.ts";
 Deno.test("enqueue: invalid values and options are refused before anything is sent", () => {
   const cases: readonly (readonly [unknown, object, string])[] = [
     [undefined, {}, "JSON cannot represent"],
-    [{ big: 1n }, {}, "cannot be written as JSON"],
+    [{ big: 10n ** 400n }, {}, "cannot be written as JSON"],
     [new ArrayBuffer(1), {}, "must be a Uint8Array"],
     [1, { delay: 5 }, 'option "delay": it is unknown'],
     [1, { delayMs: -1 }, "negative"],

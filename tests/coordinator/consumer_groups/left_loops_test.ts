@@ -1,7 +1,6 @@
 /** These tests stop a consumer after its loop was left in the middle of a message. */
 
 import { assertEquals } from "@std/assert";
-import { forgetWarnings } from "../../../lib/client/warnings.ts";
 import { smallScenario } from "../jobs/results/scenario.ts";
 
 /** Returns a program that leaves its loop at the second message or at the first batch. */
@@ -12,35 +11,32 @@ const leaving = (leave, inBatches = false) => async (consumer) => {
 };
 const throwing = () => Promise.reject(new Error("failed"));
 
-/** Each case has a program, the options of its stop, the next offset and the offset of a warning. */
+/** Each case has a program, the options of its stop, and the offset that the next member gets. */
 const CASES = [
-  [leaving(throwing), {}, 2, 1],
-  [leaving(throwing, true), {}, 3, 0],
-  [leaving(throwing), { failed: true }, 1, null],
-  [leaving(() => true), {}, 2, 1],
-  [leaving(() => true), { failed: false }, 2, null],
-  [leaving((consumer) => consumer.commit().then(() => true)), {}, 2, null],
-  [(consumer) => leaving(() => true)(consumer).then(() => consumer.next()), {}, 3, null],
-  [leaving(() => false), {}, 3, null],
+  [leaving(throwing), {}, 1],
+  [leaving(throwing, true), {}, 0],
+  [leaving(throwing), { failed: true }, 1],
+  [leaving(() => true), {}, 1],
+  [leaving(() => true), { failed: false }, 2],
+  [leaving((consumer) => consumer.stop().then(throwing)), {}, 1],
+  [leaving((consumer) => consumer.commit().then(() => true)), {}, 2],
+  [(consumer) => leaving(() => true)(consumer).then(() => consumer.next()), {}, 3],
+  [leaving(() => false), {}, 3],
 ];
 
-Deno.test("a stop warns exactly if it commits a message that may have thrown", () =>
+Deno.test("a stop commits no message that may have thrown", () =>
   smallScenario(async ({ client, printed }) => {
-    forgetWarnings();
     await client.createTopic("orders");
     for (const value of ["a", "b", "c"]) await client.enqueue("orders", value);
-    for (const [at, [program, options, next, warned]] of CASES.entries()) {
+    for (const [at, [program, options, next]] of CASES.entries()) {
       const consumer = client.consumer(`g${at}`, ["orders"], { until: () => 3 });
       await program(consumer).catch(() => {});
       await consumer.stop(options);
       const successor = client.consumer(`g${at}`, ["orders"], { until: () => 3 });
-      const offsets = printed.splice(0).map((line) =>
-        Number(/processing offset (\d+)/.exec(line)[1])
-      );
-      const expected = [at, next, warned === null ? [] : [warned]];
-      assertEquals([at, (await successor.next())?.offset ?? 3, offsets], expected);
+      assertEquals([at, (await successor.next())?.offset ?? 3], [at, next]);
       await successor.stop();
     }
+    assertEquals(printed, []);
   }));
 
 Deno.test("each commits exactly the messages whose handlers have returned", () =>

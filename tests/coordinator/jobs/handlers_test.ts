@@ -54,7 +54,9 @@ Deno.test("a delay or a reason that is passed in another form is used or refused
     (job) => {
       assertThrows(() => job.release({ delay: 60_000 } as never), TrilogError, '"delay"');
     },
-    (job) => job.retry({ in: 60_000, note: "ignored" } as never),
+    (job) => {
+      assertThrows(() => job.retry({ in: 60_000, note: "a" } as never), TrilogError, '"note"');
+    },
   ];
   world.processor((job) => handlers[job.offset](job));
   await world.run(30_000);
@@ -64,7 +66,7 @@ Deno.test("a delay or a reason that is passed in another form is used or refused
     "2 reject no such user",
     "3 reject no such order",
     "4 done -",
-    "5 retry -",
+    "5 done -",
   ]);
 });
 

@@ -26,7 +26,7 @@ Deno.test("a snapshot and a backup keep the mark of a retried job", () => {
     const change = { kind, from: 0, to: 1, delivery: index - 1, untilMs: 0, priority: "normal" };
     table.apply(change, { index, timeMs: 1, level: 10 });
   }
-  for (const copy of [table, WorkTable.restore(table.snapshot()), WorkTable.of(table.save())]) {
+  for (const copy of [table, WorkTable.restore(table.store()), WorkTable.of(table.save())]) {
     const { state, attempts, wasRevived } = copy.at(0);
     assertEquals([state, attempts, wasRevived], ["waiting", 1, true]);
   }

@@ -39,7 +39,7 @@ processes.test("a command's output becomes the result of its job, which job wait
   ]);
   assertMatch(set.stdout, /results kept for 1h/);
   const lines = ["slow", "large", "broken", "background"].map((id) =>
-    `${JSON.stringify({ id, value: id })}\n`
+    `${JSON.stringify({ id, text: id })}\n`
   );
   await run(["produce", "t", "--input", "jobs"], lines.join(""));
   const gate = harness.temporaryPath("gate");

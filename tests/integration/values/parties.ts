@@ -5,6 +5,7 @@
  */
 
 import { parseExactly } from "../../../lib/monitor/dashboard/page/jobs/job_text.js";
+import { eventually } from "../../../tools/harness/harness.ts";
 import type { Client } from "../../../lib/client/mod.ts";
 
 export const PARTIES = ["typescript", "python", "http"] as const;
@@ -18,16 +19,25 @@ export interface Case {
   readonly sender: string;
   readonly worker: string;
   readonly child: string;
+  /** Whether the value also passes an event, a restart, progress and the store. */
+  readonly usesLibraryPaths: boolean;
 }
 
-export type Outcome = { readonly result?: string; readonly error?: string };
+export type Outcome = {
+  readonly result?: string;
+  readonly progress?: string;
+  readonly error?: string;
+};
 export type Report = (name: string, path: string, text: string) => void;
 
-const SETTINGS = { steps: true, retries: 0, exactIntegers: true, strictValues: true };
-const LOSSY = [NaN, -Infinity, new Map([[1, 2]]), new Set([1]), [undefined], new Date(NaN), /a/];
+const SETTINGS = { retries: 0 };
+const LOSSY = [NaN, -Infinity, new Map([[1, 2]]), new Set([1]), () => {}, new Date(NaN), /a/];
 const RARELY = "0 0 29 2 *";
 
 export const queueOf = (client: Client, name: string) => client.queue(name, SETTINGS);
+const eventOf = (client: Client, worker: string) => client.event(`for-${worker}`);
+export const subscriptionOf = (client: Client, worker: string) =>
+  eventOf(client, worker).subscription("report");
 
 /** A large number gets an exponent, so that a rounded integer does not look like an exact one. */
 function textOf(value: unknown): string {
@@ -52,19 +62,42 @@ export async function sendInTypeScript(client: Client, one: Case): Promise<Outco
     const headers = { case: name, path: "schedule" };
     await queue.schedules.set(name, { cron: RARELY, data, headers });
     await queue.schedules.runNow(name);
-    return { result: textOf(await job.result({ timeoutMs: 120_000 })) };
+    const progress = one.usesLibraryPaths ? await sendOnLibraryPaths(client, one, data) : undefined;
+    return { result: textOf(await job.result({ timeoutMs: 120_000 })), progress };
   } catch (error) {
     return { error: error.message };
   }
 }
 
+/**
+ * Returns the progress that arrives. Its job runs until it finds the value in the store. Both values
+ * are in a list, because null is no progress, and the store keeps a string without quotes.
+ */
+async function sendOnLibraryPaths(client: Client, { name, worker }: Case, data: unknown) {
+  const [queue, on] = [queueOf(client, worker), (path) => ({ headers: { case: name, path } })];
+  await eventOf(client, worker).publish(data, on("event"));
+  await queue.add(data, on("restart"));
+  for await (const { progress } of (await queue.add(data, on("store"))).watch()) {
+    if (progress === null) continue;
+    await client.kv.set(name, [data]);
+    return textOf(progress[0]);
+  }
+}
+
 export function workInTypeScript(client: Client, report: Report) {
-  return queueOf(client, "typescript").process(async (job) => {
-    const { data, headers } = job;
-    if (headers.path) {
-      report(headers.case, headers.path, textOf(data));
-      return data;
+  const reportArrival = async (job) => {
+    let { data, headers } = job;
+    if (headers.path === "restart" && job.restarts === 0) await job.restart(data);
+    if (headers.path === "store") {
+      job.progress([data]);
+      [data] = (await eventually("the key", () => client.kv.get(headers.case))).json();
     }
+    report(headers.case, headers.path, textOf(data));
+    return data;
+  };
+  const passOn = async (job) => {
+    const { data, headers } = job;
+    if (headers.path) return await reportArrival(job);
     const step = await job.step("step", () => data);
     await job.step("save", () => job.save("cursor", data));
     const { value: signal } = await job.waitFor("signal");
@@ -74,8 +107,13 @@ export function workInTypeScript(client: Client, report: Report) {
     const cursor = await job.step("read", () => job.saved("cursor"));
     const seen = { input: data, step, cursor, signal, outcome };
     for (const [path, value] of Object.entries(seen)) report(headers.case, path, textOf(value));
+    job.send(queueOf(client, headers.child), data, { headers: { ...headers, path: "sent" } });
     return data;
-  }, { concurrency: 8 });
+  };
+  return [
+    queueOf(client, "typescript").process(passOn, { concurrency: 32 }),
+    subscriptionOf(client, "typescript").process(reportArrival),
+  ];
 }
 
 /** Calls the API. The JSON `text` replaces the value "$text". Responses are read as the dashboard does. */
@@ -113,9 +151,9 @@ export async function workOverHttp(server: string, report: Report, stop: AbortSi
     call(server, `POST /topics/http/groups/http/${route}`, fields, text);
   const run = async ({ job, message, headers, steps }) => {
     const stored = Object.fromEntries(steps.map(({ name, value }) => [name, value ?? null]));
-    const finish = (seen: Record<string, string>) => {
+    const finish = (seen: Record<string, string>, messages: object[] = []) => {
       for (const [path, text] of Object.entries(seen)) report(headers.case, path, text);
-      return post("done", { job, result: "$text" }, message);
+      return post("done", { job, result: "$text", messages }, message);
     };
     if (headers.path) return await finish({ [headers.path]: message });
     if (!("step" in stored)) {
@@ -132,7 +170,12 @@ export async function workOverHttp(server: string, report: Report, stop: AbortSi
     const { step, cursor, children: [{ result: outcome }] } = stored;
     const texts = Object.entries({ step, cursor, signal: signal.value.value, outcome })
       .map(([path, value]) => [path, JSON.stringify(value ?? null)]);
-    return await finish({ input: message, ...Object.fromEntries(texts) });
+    const sent = {
+      topic: headers.child,
+      text: message,
+      headers: { case: headers.case, path: "sent" },
+    };
+    return await finish({ input: message, ...Object.fromEntries(texts) }, [sent]);
   };
   while (!stop.aborted) {
     await Promise.all((await post("take", { max: 20, wait_seconds: 1 })).jobs.map(run));

@@ -65,12 +65,7 @@ export function changedJob(
       return state === "waiting" ? moved(job, "waiting", attempts, newDueTime) : null;
     case "revive":
       if (state !== "dead" && state !== "copied") return null;
-      return {
-        ...moved(NEW_JOB, "waiting", 0, newDueTime),
-        priority,
-        wasDelivered: isScanned,
-        wasRevived: levelOf(context) >= REVIVED_JOBS_LEVEL,
-      };
+      return { ...moved(NEW_JOB, "waiting", 0, newDueTime), priority, ...revivalMarks(context) };
     case "suspect":
       return isCurrentDelivery ? { ...job, isSuspect: true } : null;
     case "block":
@@ -98,6 +93,11 @@ export function changedJob(
     default:
       return changedStepJob(job, kind, isCurrentDelivery, newDueTime);
   }
+}
+
+function revivalMarks(context: ChangeContext): Pick<JobProperties, "wasDelivered" | "wasRevived"> {
+  const level = levelOf(context);
+  return { wasDelivered: level >= JOB_SCAN_LEVEL, wasRevived: level >= REVIVED_JOBS_LEVEL };
 }
 
 /** Like {@link changedJob}, for the kinds that only groups with steps use. */

@@ -183,12 +183,12 @@ Deno.test("ready rejects if a worker fails or stops first", () =>
     await failure(worker.ready, "cancelled");
   }));
 
-Deno.test("a result that cannot be stored makes its job dead, unless results are not kept", () =>
+Deno.test("a result that is too large makes its job dead, unless results are not kept", () =>
   scenario(async ({ client }) => {
     const values = {
       largest: "x".repeat(65_534),
       large: "é".repeat(32_768),
-      big: 1n,
+      big: 10n ** 400n,
       none: undefined,
     };
     for (const keepResultsMs of [HOUR_MS, 0]) {
@@ -203,7 +203,7 @@ Deno.test("a result that cannot be stored makes its job dead, unless results are
       } else {
         assertEquals([await largest.result(), await none.result()], [values.largest, undefined]);
         await failure(large.result(), "job_failed", "larger than the limit of 65536 bytes");
-        await failure(big.result(), "job_failed", "BigInt");
+        await failure(big.result(), "invalid_argument", "the job is done, but");
       }
       await worker.stop();
     }
