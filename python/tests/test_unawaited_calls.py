@@ -1,6 +1,7 @@
-"""An async handler that forgets `await` is warned, and no call that it skips fails its job."""
+"""An async handler that forgets `await` cannot succeed, and correct code is left alone."""
 
 import asyncio
+import contextlib
 import inspect
 from datetime import UTC, datetime
 from unittest import mock
@@ -46,15 +47,36 @@ def test_every_coroutine_method_is_tested():
 
 
 @pytest.mark.parametrize("method", CALLS)
-def test_a_discarded_call_is_named_in_a_warning(method, caplog):
+def test_a_discarded_call_fails_the_attempt_before_the_next_step(method):
     async def handler(job):
         CALLS[method](job)
-        # The record of calls is pruned several times.
-        for index in range(50):
-            await job.step(str(index), one)
+        await job.step("pay", one)
 
-    assert run(handler, version=1).state == "done"
-    assert f"has called job.{method}" in caplog.text
+    ended = run(handler)
+    assert (ended.state, ended.steps) == ("dead", {})
+    assert f"Cannot call job.{method}" in str(ended.errors[0])
+
+
+@pytest.mark.parametrize("method", CALLS)
+def test_a_call_is_no_condition_even_if_its_error_is_caught(method):
+    async def handler(job):
+        approval = CALLS[method](job)
+        await asyncio.sleep(0)
+        with contextlib.suppress(Exception):
+            assert not approval
+        await job.step("pay", one)
+
+    ended = run(handler)
+    assert (ended.state, ended.steps) == ("dead", {})
+    assert "used as a condition. Put await" in str(ended.errors[0])
+
+
+def test_a_call_passes_for_a_coroutine():
+    async def handler(job):
+        call = job.step("a", one)
+        return [inspect.iscoroutine(call), inspect.getcoroutinestate(call), await call]
+
+    assert run(handler).result == [True, inspect.CORO_CREATED, 1]
 
 
 async def discards(job):
@@ -71,13 +93,6 @@ async def assigns_and_goes_on(job):
 async def discards_and_restarts(job):
     if job.data is None:
         await job.restart(bool(job.step("a", one)))
-
-
-def test_a_queue_warns_once(caplog):
-    queue = client.queue("unawaited", retries=0)
-    queue.handler(discards)
-    assert [run_job(queue, None).state for _ in range(2)] == ["done", "done"]
-    assert caplog.text.count("has called job.step('a') without awaiting it") == 1
 
 
 async def closes(job):
@@ -165,26 +180,70 @@ async def fails_while_listing_calls(job):
         discards,
         discards_and_restarts,
         assigns_and_goes_on,
-        cancels_a_wrapper,
-        cancels_behind_a_semaphore,
-        stops_early,
         needs_no_fallback,
         skips_in_a_helper,
         chooses_from_a_table,
         fails_while_listing_calls,
     ],
 )
-def test_a_call_that_never_starts_only_warns(handler, caplog):
-    assert run(handler, version=1).state == "done"
-    assert "has called job.step('a') without awaiting it" in caplog.text
+def test_a_call_that_is_dropped_at_once_fails_the_attempt(handler):
+    ended = run(handler)
+    assert (ended.state, ended.steps, ended.restarts) == ("dead", {}, [])
+    assert "Cannot call job.step('a')" in str(ended.errors[0])
 
 
-def test_the_methods_still_look_async_and_can_be_mocked():
+@pytest.mark.parametrize("handler", [cancels_a_wrapper, cancels_behind_a_semaphore, stops_early])
+def test_a_call_may_be_dropped_after_an_await(handler):
+    assert run(handler).state == "done"
+
+
+def flaky(failures, error=OSError):
+    tries = []
+
+    async def work(_):
+        await asyncio.sleep(0)
+        tries.append(1)
+        if len(tries) <= failures:
+            raise error("503")
+        return len(tries)
+
+    return work
+
+
+def in_background(work, *, goes_on):
+    tasks = []
+
     async def handler(job):
-        await job.sleep("pause", 1)
-        first, *_ = inspect.signature(job.step).parameters
-        return [inspect.iscoroutinefunction(job.step), job.step.__name__, first]
+        tasks.append(asyncio.create_task(job.step("mail", work)))
+        if goes_on:
+            await job.sleep("pause", 1)
 
-    with mock.patch.object(trilog.AsyncJob, "sleep") as sleep:
-        assert run(handler, version=1).result == [True, "step", "name"]
-    sleep.assert_awaited_with("pause", 1)
+    queue = client.queue("background", retries=2)
+    queue.handler(handler)
+    return run_job(queue, None)
+
+
+@pytest.mark.parametrize("goes_on", [False, True])
+def test_the_step_of_a_task_that_is_never_awaited_is_retried(goes_on):
+    ended = in_background(flaky(2), goes_on=goes_on)
+    assert (ended.state, ended.steps) == ("done", {"mail": 3})
+
+
+@pytest.mark.parametrize("goes_on", [False, True])
+@pytest.mark.parametrize("error", [OSError, trilog.PermanentError])
+def test_its_final_failure_makes_the_job_dead(goes_on, error):
+    ended = in_background(flaky(9, error), goes_on=goes_on)
+    assert (ended.state, ended.errors[-1].step) == ("dead", "mail")
+
+
+def test_a_handler_that_has_caught_one_failure_need_not_await_its_other_tasks():
+    async def handler(job):
+        declines = flaky(9, trilog.PermanentError)
+        tasks = [asyncio.create_task(job.step(name, declines)) for name in "ab"]
+        try:
+            for task in tasks:
+                await task
+        except trilog.StepError:
+            return await job.step("undo", one)
+
+    assert run(handler).result == 1

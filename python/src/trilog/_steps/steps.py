@@ -168,6 +168,7 @@ class Steps:
             # Nothing more is stored, so that a retry of the dead job runs its steps again.
             self._attempt.has_unstored_failure = self._is_over = True
             self.workflow.failed.reveal_causes()
+        self._attempt.has_unstored_failure |= self.workflow.is_exhausted(error)
         if isinstance(error, StepError) and self.names.has_stored_failure(error.step):
             self._advice.ended_with_stored_failure(error.step)
 
@@ -306,6 +307,7 @@ class Steps:
         workflow = self.workflow
         ending, workflow.ending, workflow.may_raise = workflow.ending, None, False
         self.branches.clear()
+        workflow.exhausted.clear()
         workflow.failed.clear()
         return error if ending is None or is_stopped else ending
 

@@ -42,8 +42,8 @@ class _Call(Coroutine[Any, Any, Any]):
         #: It is None once the call has been started or closed.
         self._moment = calls.moment
 
-    @property
-    def __class__(self) -> type:  # type: ignore[override]
+    @property  # type: ignore[misc]
+    def __class__(self) -> type:
         """Libraries such as AnyIO accept only what `inspect.iscoroutine` does."""
         return CoroutineType
 

@@ -32,6 +32,8 @@ class WorkflowRun:
         self.may_raise = True
         #: The task groups whose errors have cancelled steps.
         self._groups: weakref.WeakSet[object] = weakref.WeakSet()
+        #: The errors of task groups that had used up their retries when a clean-up began.
+        self.exhausted: list[BaseException] = []
 
     def note_result(self, index: float = math.inf) -> None:
         """Is called in the branch that receives a result. A new one has no index in the record."""
@@ -88,6 +90,23 @@ class WorkflowRun:
             self.ending = verdict_of_all(self._attempt, errors).cause
             del errors  # Their tracebacks may come to hold this frame.
             raise Suspended
+        if self._attempt.is_last:
+            self.exhausted += [one for error in errors for one in members_of(error)]
+
+    def is_exhausted(self, error: BaseException | None) -> bool:
+        """A stored clean-up starts the attempts again, but must not give this error new retries.
+
+        Their replays would only fail at the steps that the group has cancelled.
+        """
+        if error is None or not self.exhausted or not self._is_failure(error):
+            return False
+        causes = [cause for member in members_of(error) for cause in chain_of(member)]
+        return any(
+            one is other
+            for cause in causes
+            for one in members_of(cause)
+            for other in self.exhausted
+        )
 
     def _errors_of_groups(self) -> list[BaseException]:
         if not (handled := chain_of(sys.exc_info()[1])) and not self._groups:
