@@ -59,6 +59,7 @@ import { storeHttpMutants } from "./store_http.ts";
 import { ticketMutants } from "./tickets.ts";
 import { transactionMutants } from "./transactions.ts";
 import { lostAtWaitsMutants } from "./lost_at_waits.ts";
+import { singletonMutants } from "./singletons.ts";
 import { lateCopyMutants } from "./late_copies.ts";
 import { workerMutants } from "./workers.ts";
 import { workflowVersionMutants } from "./workflow_versions.ts";
@@ -102,6 +103,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...transactionMutants,
   ...lateCopyMutants,
   ...lostAtWaitsMutants,
+  ...singletonMutants,
   ...jobFailureMutants,
   ...deadLetterMutants,
   ...jobModelMutants,

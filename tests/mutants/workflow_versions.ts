@@ -11,8 +11,8 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
   {
     name: "clean-up-overtakes-running-step",
     file: `${STEPS}/cancellations.ts`,
-    find: "isVersioned(record) ? job.deliveryId !== index :",
-    put: "isVersioned(record) ? false :",
+    find: "? delivery !== index",
+    put: "? false",
     breaks: "A running job with a version is cancelled before its steps are stored.",
   },
   {
@@ -32,8 +32,8 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
   {
     name: "replacement-overtakes-cancelled-job",
     file: `${STEPS}/postponed_jobs.ts`,
-    find: "if (mustAwaitCancelled(machine, owner, message)) {",
-    put: "if (message.key !== null && mustAwaitCancelled(machine, owner, message)) {",
+    find: "if (mustAwaitSameId(machine, owner, message)) {",
+    put: "if (message.key !== null && mustAwaitSameId(machine, owner, message)) {",
     breaks: "A job without a key starts while a cancelled job with its id still runs a step.",
   },
   {
@@ -49,8 +49,8 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
   {
     name: "completion-undoes-cancellation",
     file: `${STEPS}/cancellations.ts`,
-    find: 'if (isEnding) context.change(owner, "cancel", offset);',
-    put: "",
+    find: 'if (!records.of(owner.number)?.cancelled.size) return;',
+    put: "if (records) return;",
     breaks:
       "A job that is cancelled in its last step is done, although its caller was told otherwise.",
   },

@@ -151,9 +151,9 @@ class AddOptions(SendOptions, total=False):
     """The options of a job. A second job with the same `id` is not stored."""
 
     #: Keeps at most one active job for the `id`. One that is finished or dead does not count.
-    #: Otherwise `skip` adds nothing and returns that job, and `replace` cancels it. `follow` cancels
-    #: it only if it has not started. The new job starts when the earlier one has ended. `replace`
-    #: and `follow` need the permission `consume`. An event refuses this option.
+    #: Otherwise `skip` adds nothing and returns that job, and `replace` cancels it. `follow`
+    #: cancels it only if it has not started. The new job starts when the earlier one has ended.
+    #: `replace` and `follow` need the permission `consume`. An event refuses this option.
     singleton: Literal["skip", "replace", "follow"] | None
     #: How long the id is remembered after the job has finished. The default is one hour.
     unique_for: Duration | None

@@ -179,7 +179,7 @@ Deno.test("a follower waits through the waits and children of its predecessor", 
   }));
 
 Deno.test("a job that the scan has not reached is cancelled before it can start", () =>
-  singletonScenario(async ({ add, start, effects, orders, wait }) => {
+  singletonScenario(async ({ add, start, effects, wait }) => {
     await (await start()).stop();
     const last = await without(
       PartitionScan.prototype,

@@ -32,6 +32,7 @@ import { room } from "./workloads/room.ts";
 import { tenants } from "./workloads/tenants/mod.ts";
 import { schedules } from "./workloads/schedules/mod.ts";
 import { sqs } from "./workloads/sqs/mod.ts";
+import { singletons } from "./workloads/singletons/mod.ts";
 import { steps } from "./workloads/steps/mod.ts";
 import { store } from "./workloads/store/mod.ts";
 import { consumers } from "./workloads/streams/consumers/mod.ts";
@@ -74,6 +75,7 @@ export const WORKLOADS: readonly AnyWorkload[] = [
   reversals,
   carts,
   approvals,
+  singletons,
   growth,
   replicas,
   room,
