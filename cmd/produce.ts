@@ -21,9 +21,10 @@ export const command = defineCommand({
     "headers, partition, time and encoding are optional. A field that `consume\n" +
     "--json` does not print is refused.\n" +
     "\n" +
-    "With --input jobs, each line is a JSON object with any JSON value as its value.\n" +
-    "It may have key, headers, id, priority, delay, at, ttl, uniqueFor and singleton, whose\n" +
-    "defaults are the flags. Other fields are refused.",
+    "With --input jobs, each line is a JSON object with either a value, which is\n" +
+    "stored as JSON, or a text, which is stored without quotes. It may have key,\n" +
+    "headers, id, priority, delay, at, ttl, uniqueFor and singleton, whose defaults\n" +
+    "are the flags. Other fields are refused.",
   examples: [
     "cat access.log | trilog produce logs",
     "echo reminder | trilog produce mails --delay 1h --ttl 1d",

@@ -105,6 +105,10 @@ def test_tls_and_a_login_with_few_permissions(tmp_path, name, command, caplog):
         paid.subscription("receipt")
         with fails_with("not_authorized", f"subscription {web}-paid.receipt: it does not exist"):
             paid.publish(1)
+        server.run("grant", "shop", "admin", name)
+        with fails_with("outcome_unknown", "Cannot change the retention of the history"):
+            shop.queue(name).configure(history=trilog.History(keep=86_400))
+        server.run("revoke", "shop", "admin", name)
 
         server.run("revoke", "shop", "consume", name)
         assert worker.status() == 1

@@ -14,7 +14,7 @@ from processes import fails_with
 from typing_extensions import TypedDict
 
 import trilog
-from trilog._json import as_json, convert
+from trilog._json import as_json, convert, dumps
 
 
 class Size(enum.Enum):

@@ -211,7 +211,11 @@ export class SettingsChange {
   }
 
   private send(request: Configuration, declaredHistory?: HistorySetting | null): Promise<void> {
-    const onWarning = (warning: string) => this.warn(warning);
+    const onWarning = (warning: string) => {
+      // A worker must start all the same, and a command or a route shows the settings that result.
+      if (declaredHistory !== undefined || this.mode.onWarning) return this.warn(warning);
+      throw new TrilogError("outcome_unknown", `${warning}. The other settings have been changed`);
+    };
     const options = { deadlineMs: CONFIGURE_TIMEOUT_MS, onWarning, declaredHistory };
     return sendConfiguration(this.client, request, options);
   }

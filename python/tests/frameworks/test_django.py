@@ -618,13 +618,16 @@ def test_large_arguments_are_refused_before_the_commit(tasks, name, alias, monke
         assert Table(connection).oldest(name, 1) == []
 
 
-def test_a_schedule_warns_of_a_task_that_cannot_be_imported(tasks, name, caplog):
-    inputs = {"good": {"task": "shop.tasks.fail"}, "typo": {"task": "shop.task.fail"}, "void": None}
+def test_a_schedule_warns_of_a_task_that_cannot_be_imported(tasks, client, name, caplog):
+    inputs = {"good": {"task": "shop.tasks.fail"}, "typo": {"task": "shop.task.fail"}}
     with backend_of(name):
         for schedule, data in inputs.items():
             task_queue(name).schedules.set(schedule, "0 0 1 1 *", data)
+        with fails_with("invalid_argument", "its input is not a Django task"):
+            task_queue(name).schedules.set("void", "0 0 1 1 *")
+        client.queue(name).schedules.set("void", "0 0 1 1 *")
         call_command("trilog_setup", verbosity=0)
-    assert re.findall(r"schedule '(\w+)' will fail", caplog.text) == ["typo", "void"] * 2
+    assert re.findall(r"jobs of schedule '(\w+)'", caplog.text) == ["typo", "typo", "void"]
 
 
 def test_an_annotation_may_name_a_class_that_is_not_imported(tasks):

@@ -36,19 +36,19 @@ Deno.test("a prefetched job does not start after its expiry", async () => {
   const cluster = await VirtualCluster.start(1, { brokers: 1, managers: 1 });
   const { client, clock } = cluster.program;
   const queue = client.queue("codes");
-  const quick = Array.from({ length: 200 }, () => ({ data: "quick" }));
-  await cluster.settle(queue.addMany(quick));
-  const expiresAtMs = clock.wallMs() + 10_000;
-  const [, code, last] = await cluster.settle(
-    queue.addMany([{ data: "slow" }, { data: "code", expiresInMs: 10_000 }, { data: "last" }]),
-  );
-  await cluster.run(9_400);
   const ran = [];
-  queue.process(async ({ data }) => {
+  let expiresAtMs = 0;
+  const worker = queue.process(async ({ data }) => {
     if (data === "slow") await sleep(clock, expiresAtMs + 50 - clock.wallMs());
     if (data !== "quick") ran.push(data);
   }, { concurrency: 1 });
-  await cluster.run(550);
+  await cluster.settle(worker.ready.then(() => queue.add("quick")).then((job) => job.result()));
+  // The quick jobs make the worker prefetch.
+  const quick = Array.from({ length: 200 }, () => ({ data: "quick" }));
+  const others = [{ data: "slow" }, { data: "code", expiresInMs: 700 }, { data: "last" }];
+  expiresAtMs = clock.wallMs() + 700;
+  const [code, last] = (await cluster.settle(queue.addMany([...quick, ...others]))).slice(-2);
+  await cluster.run(expiresAtMs - 100 - clock.wallMs());
   assertEquals((await cluster.settle(code.status())).state, "running", "it is prefetched");
   await cluster.settle(last.result());
   await cluster.run(2_000);

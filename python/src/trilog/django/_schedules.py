@@ -1,7 +1,8 @@
-"""Warns of a schedule whose jobs would fail, which may otherwise show only weeks later."""
+"""A schedule whose jobs would fail may otherwise show that only weeks later."""
 
 import logging
 
+from .._errors import invalid
 from .._logs import escaped
 from ._calls import NO_CALL, Call
 
@@ -9,10 +10,9 @@ log = logging.getLogger("trilog")
 
 
 def check_schedule(name: str, text: str) -> None:
-    """It refuses nothing, because the workers may have another release than this process."""
+    """An unknown task causes only a warning, because the workers may have another release."""
     if (call := Call.parse(text)) is None:
-        warning = "The jobs of schedule %r will fail, because %s. Set it again with such an input"
-        return log.warning(warning, name, NO_CALL)
+        raise invalid(f"run the jobs of schedule {name!r}", f"{NO_CALL}. Set it with such an input")
     try:
         call.find_task()
     except Exception as error:  # The import of a module may raise anything.

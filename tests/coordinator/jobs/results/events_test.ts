@@ -190,6 +190,15 @@ Deno.test("publish fails only for a missing subscription that would miss the eve
     }
   }));
 
+Deno.test("configure fails if the history keeps another retention than it was given", () =>
+  SecuredCluster.run(async (cluster) => {
+    await cluster.root.client.event("paid").subscription("stock").create();
+    const { client } = await cluster.addUser("owner", "admin paid", "produce paid.stock.history*");
+    const stock = client.event("paid").subscription("stock");
+    const change = stock.configure({ retries: 1, history: { keepMs: 86_400_000 } });
+    await failure(change, "outcome_unknown", "Cannot change the retention of the history");
+  }));
+
 Deno.test("runJob runs the handler of a subscription with its event's validator", async () => {
   const client = Client.unconnected({ bootstrap: ["127.0.0.1:1"] });
   const paid = client.event("paid", { input: schema((value) => value.n) });

@@ -56,8 +56,7 @@ def _check_schedules(queue: Definition) -> Operation[None]:
     if queue.check_schedule is None:
         return
     try:
-        for schedule in (yield Request("GET", queue.topic_path("schedules")))["schedules"]:
-            queue.check_schedule(schedule["name"], schedule.get("message") or "")
+        schedules = (yield Request("GET", queue.topic_path("schedules")))["schedules"]
     except TrilogError as error:
         # The queue is set up, even if this user may not read its schedules.
         if error.code != "not_authorized":
@@ -65,3 +64,10 @@ def _check_schedules(queue: Definition) -> Operation[None]:
                 "The queue is set up, but the tasks that its schedules name were not checked. %s",
                 error,
             )
+        return
+    for schedule in schedules:
+        try:
+            queue.check_schedule(schedule["name"], schedule.get("message") or "")
+        except TrilogError as error:
+            # Another program has set it, and that must not stop this deployment.
+            log.warning("%s", error)
