@@ -49,7 +49,7 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
   {
     name: "completion-undoes-cancellation",
     file: `${STEPS}/cancellations.ts`,
-    find: 'if (!records.of(owner.number)?.cancelled.size) return;',
+    find: "if (!records.of(owner.number)?.cancelled.size) return;",
     put: "if (records) return;",
     breaks:
       "A job that is cancelled in its last step is done, although its caller was told otherwise.",

@@ -13,7 +13,10 @@ import { rejectsWith } from "../../support/refusals.ts";
 import { SecuredCluster } from "./secured_cluster.ts";
 
 const ADD = "POST /topics/orders/messages";
-const FORGED = [{ key: "trilog-id", value: utf8("x") }, successionHeader({ kind: "replace", offset: 0 })];
+const FORGED = [
+  { key: "trilog-id", value: utf8("x") },
+  successionHeader({ kind: "replace", offset: 0 }),
+];
 
 /** The job `x` is at offset 0 of the queue `orders`, to which `web` may only produce. */
 function withJob(test) {
@@ -34,7 +37,10 @@ function withJob(test) {
 Deno.test("replace and follow need consume, in the library and over HTTP", () =>
   withJob(async ({ cluster, web, states }) => {
     const overHttp = async (singleton, request_id = "") =>
-      JSON.parse((await web.http(ADD, { text: "2", id: "x", singleton, request_id: singleton + request_id })).body);
+      JSON.parse(
+        (await web.http(ADD, { text: "2", id: "x", singleton, request_id: singleton + request_id }))
+          .body,
+      );
     for (const singleton of ["replace", "follow"]) {
       await rejectsWith("not_authorized", web.client.enqueue("orders", 2, { id: "x", singleton }));
       assertEquals((await overHttp(singleton)).code, "not_authorized");
@@ -69,10 +75,18 @@ Deno.test("a header cancels nothing, and no sender can seal its own batch", () =
     };
     const send = (method, fields) =>
       client.partitionRequest("orders", 0, method, fields, { deadlineMs: 5_000 });
-    const unique = { batch: batchWith(SEALED_EPOCH), idHash: idHashOf("y"), dueAtMs: 0, uniqueForMs: 1 };
+    const unique = {
+      batch: batchWith(SEALED_EPOCH),
+      idHash: idHashOf("y"),
+      dueAtMs: 0,
+      uniqueForMs: 1,
+    };
     const refusal = "out_of_order_sequence";
     await rejectsWith(refusal, send(produceMethod, { batch: unique.batch, acks: "quorum" }));
-    await rejectsWith(refusal, send(appendUniqueMethod, { ...unique, following: [], merged: null }));
+    await rejectsWith(
+      refusal,
+      send(appendUniqueMethod, { ...unique, following: [], merged: null }),
+    );
     await rejectsWith("invalid_argument", send(takeIdMethod, { ...unique, singleton: "skip" }));
 
     await send(takeIdMethod, { ...unique, batch: batchWith(0), singleton: "skip" });

@@ -5,7 +5,13 @@ import { servers } from "../../../../lib/verify/sim/mix/cluster_plan.ts";
 import { drawPlan } from "../../../../lib/verify/sim/mix/generator.ts";
 import { simulate } from "../../../../lib/verify/sim/simulate.ts";
 
-const SITUATIONS = ["retried_singletons", "singletons_with_follow", "singletons_with_replace", "singletons_with_skip", "skipped_singletons"];
+const SITUATIONS = [
+  "retried_singletons",
+  "singletons_with_follow",
+  "singletons_with_replace",
+  "singletons_with_skip",
+  "skipped_singletons",
+];
 /** The mutants of this workload need that many runs. */
 const MIN_SEEDS = 8;
 const MAX_SEEDS = 30;

@@ -75,7 +75,9 @@ export class RunningSingletons implements RunningWorkload {
   retryDead(byAddress: boolean): Promise<Call> {
     return this.call("retry_singletons", async (queue) => {
       const dead = { state: "dead" } as const;
-      const selections = byAddress ? (await queue.list(dead)).jobs.map((job) => job.address) : [dead];
+      const selections = byAddress
+        ? (await queue.list(dead)).jobs.map((job) => job.address)
+        : [dead];
       for (const jobs of selections) {
         if (await queue.retry(jobs, NO_WARNINGS) > 0) this.ledger.count("retried_singletons");
       }
@@ -88,7 +90,11 @@ export class RunningSingletons implements RunningWorkload {
     return this.call("add_singleton", async (queue) => {
       const options = { id, singleton, ...isOrdered && { key: id } };
       const { address, duplicate } = await queue.add(addition, options);
-      world.judge.require(singleton === "skip" || !duplicate, "Only skip drops a job", () => address);
+      world.judge.require(
+        singleton === "skip" || !duplicate,
+        "Only skip drops a job",
+        () => address,
+      );
       ledger.count(duplicate ? "skipped_singletons" : `singletons_with_${singleton}`);
       if (!duplicate) ledger.note("accepted", id, address);
     });
@@ -113,7 +119,8 @@ export class RunningSingletons implements RunningWorkload {
     for (this.isAssisting = true; this.isAssisting; await world.sleep(POLL_MS)) {
       if (this.pending().length === 0) continue;
       if (!world.judge.accepts(ledger.excuse)) await this.retryDead(true);
-      else await this.call("cancel_singletons", (queue) => queue.cancel({ state: "dead" }, NO_WARNINGS));
+      else {await this.call("cancel_singletons", (queue) =>
+          queue.cancel({ state: "dead" }, NO_WARNINGS));}
     }
   }
 
