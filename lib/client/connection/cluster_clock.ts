@@ -64,7 +64,8 @@ export class ClusterClock implements Clock {
     this.originMs = isRight ? null : nearest(this.originMs ?? -Infinity, date.wallMs);
   }
 
+  /** The two kinds of time are mixed on purpose, because their difference changes only with a jump. */
   private get ownOriginMs(): number {
-    return this.own.wallMs() - this.own.monotonicMs();
+    return (this.own.wallMs() as number) - (this.own.monotonicMs() as number);
   }
 }

@@ -34,7 +34,9 @@ Deno.test("a snapshot and a backup keep the mark of a retried job", () => {
 
 Deno.test("a prefetched job does not start after its expiry", async () => {
   const cluster = await VirtualCluster.start(1, { brokers: 1, managers: 1 });
-  const { client, clock } = cluster.program;
+  const { client, client: { clock } } = cluster.program;
+  // With an error this large, the client takes the server's time, so that both agree exactly.
+  cluster.program.clock.wallMs = () => cluster.nowMs;
   const queue = client.queue("codes");
   const ran = [];
   let expiresAtMs = 0;
