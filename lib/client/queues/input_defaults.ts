@@ -5,6 +5,7 @@
 
 import { exceededLimitOf, MAX_RESULT_BYTES } from "../../protocol/jobs/job_results.ts";
 import { DEFAULTS_CURSOR } from "../../protocol/jobs/job_steps.ts";
+import { awaitingRepair, PermanentError } from "../workers/job_errors.ts";
 import type { JobSteps } from "../workflows/job_steps.ts";
 
 type Path = readonly string[];
@@ -12,11 +13,15 @@ type Scalar = string | number | boolean;
 type AddedValue = readonly [Path, Scalar];
 type Fields = Record<string, unknown>;
 
-/** Returns `data` with the added values of earlier runs, once those that are new are stored. */
+/**
+ * Returns `data` with the added values of earlier runs, once those that are new are stored. `validate`
+ * returns the data of another run.
+ */
 export async function withStableDefaults<Data>(
   steps: JobSteps,
   input: unknown,
   data: Data,
+  validate: () => Promise<unknown>,
 ): Promise<Data> {
   const added = addedValues(input, data);
   if (added.length === 0) return data;
@@ -35,13 +40,10 @@ export async function withStableDefaults<Data>(
   const text = JSON.stringify([...stored, ...fresh]);
   const excess = exceededLimitOf(text, MAX_RESULT_BYTES);
   if (excess === null) await steps.saveOwnCursor(DEFAULTS_CURSOR, text);
-  else {
-    steps.hooks.advice.once(
-      "defaults",
-      `cannot store the defaults that its validator has added to the input: ${excess}. A ` +
-        "generated default, such as a random id, would change on every replay, so generate such " +
-        "a value in a step",
-    );
+  else if (JSON.stringify(addedValues(input, await validate())) !== JSON.stringify(added)) {
+    const action = "Cannot store the defaults that the validator has added to the input";
+    const advice = "They would change in every replay, so generate such values in a step";
+    throw awaitingRepair(new PermanentError(`${action}: ${excess}. ${advice}`));
   }
   return data;
 }

@@ -179,8 +179,8 @@ export class QueueJob<Data = unknown> {
   }
 
   /**
-   * Stores a cursor, which is a JSON value that the job can overwrite, together with its messages. Use
-   * cursors only inside a step.
+   * Stores a cursor, which is a JSON value that the job can overwrite, together with the messages that
+   * the step has sent since it first read the cursor. Use cursors only inside a step.
    */
   save(name: string, value: unknown, options: SaveOptions<Destination> = {}): Promise<void> {
     return this.call(name, (steps) => steps.save(name, value, options));
@@ -216,8 +216,8 @@ export class QueueJob<Data = unknown> {
 
   /**
    * Creates up to 1,000 jobs exactly once, waits until all have ended, and returns how each of them did.
-   * A child that fails does not fail its parent. Cancelling the parent cancels its children.
-   * With an empty list, the call returns at once.
+   * If a child is not done, read its `state` or its `error` before you go on, or this job is dead with
+   * a `ChildError`. Cancelling the parent cancels its children. With an empty list, the call returns at once.
    */
   children<const Children extends readonly ChildJob[]>(
     name: string,
@@ -229,8 +229,8 @@ export class QueueJob<Data = unknown> {
   }
 
   /**
-   * Sends a message exactly once: when the enclosing step is stored, or else when this attempt completes
-   * the job. Inside a step, prefer the `send` that its function receives.
+   * Sends a message exactly once: with the enclosing step or its next save. Outside steps, it leaves
+   * before the next wait, or when the job is done. Inside a step, prefer the `send` that its function receives.
    *
    * For a queue or an event, it encodes, validates and creates what `add` or `publish` would, and an
    * invalid value fails the step or the attempt. To the name of a topic, text and bytes are sent

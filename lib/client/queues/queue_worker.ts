@@ -124,7 +124,9 @@ export function runnerOf<Input, Output, Data, Result>(
         : void job.release({ delayMs }).catch(ignoreBecause("the worker handles a failed report"));
     }
     // A validator may have changed its argument, so the comparison needs another copy.
-    if (steps !== null && queue.input) data = await withStableDefaults(steps, inputOf(job), data);
+    if (steps !== null && queue.input) {
+      data = await withStableDefaults(steps, inputOf(job), data, () => validInputOf(queue, job));
+    }
     const view = job.view = new QueueJob(job, data);
     if (steps !== null && client !== undefined) {
       steps.hooks.prepareTopics = prepareTopics;

@@ -34,7 +34,7 @@ import type { StandardSchema } from "../queues/standard_schema.ts";
 import { problemOfStepName } from "../../protocol/jobs/job_steps.ts";
 
 /** What the rest of the library may attach to a run. */
-export type RunHooks = Pick<RunSetup, "trace" | "prepareTopics" | "readChild" | "advice">;
+export type RunHooks = Pick<RunSetup, "trace" | "prepareTopics" | "readChild">;
 
 /** The state of a run, and the classes that work on it. */
 interface RunParts {

@@ -391,7 +391,7 @@ class Child(Generic[Result_co]):
 
 @dataclass(frozen=True)
 class ChildOutcome(Generic[Result_co]):
-    """How a child has ended. If `omitted`, the parent had no room for its result or error."""
+    """How a child has ended. Unless it is done, read `state` or `error` before you go on."""
 
     #: The address of the child, or None if its queue was deleted before it was stored.
     address: str | None
@@ -401,7 +401,7 @@ class ChildOutcome(Generic[Result_co]):
     result: Result_co | None
     #: The first 200 characters of the last error of a child that is not done, or None.
     error: str | None
-    #: Whether the result or the error was left out.
+    #: It is True only in a job that release 0.10.0 has let go on without this result or error.
     omitted: bool
 
 

@@ -227,6 +227,19 @@ Deno.test("a validator's generated defaults stay the same in every run", () =>
     assertEquals([second, second.items[1].ref, printed], [first, "given", []]);
   }));
 
+Deno.test("defaults that are too large to store must be the same in every run", () =>
+  smallScenario(async ({ client }) => {
+    let count = 0;
+    const endOf = async (name, suffix) => {
+      const input = schema(() => ({ note: "x".repeat(70_000) + suffix() }));
+      const queue = client.queue(name, { input });
+      queue.process(() => "done", QUIET);
+      return await (await queue.add({})).result().catch(({ message }) => message);
+    };
+    assertEquals(await endOf("fixed", () => ""), "done");
+    assertMatch(await endOf("generated", () => count += 1), /would change in every replay/);
+  }));
+
 Deno.test("a workflow warns about a limiter around a step that fails", () =>
   smallScenario(async ({ client, printed, wait }) => {
     const withoutContext = AsyncLocalStorage.snapshot();

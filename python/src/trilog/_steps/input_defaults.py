@@ -25,10 +25,10 @@ class InputDefaults:
         #: The handler may change `data`, but not this second conversion.
         self._copy = self._converted(self._input())
         self._added: dict[_Path, object] | None = None
+        #: Whether a new run would get the same input, even if nothing is stored.
+        self.are_repeatable = self._equals_copy()
 
-    @property
-    def are_repeatable(self) -> bool:
-        """Whether a new run would get the same input, even if nothing is stored."""
+    def _equals_copy(self) -> bool:
         try:
             return bool(self.data == self._copy)
         except Exception:  # A field such as an array of NumPy cannot be compared.

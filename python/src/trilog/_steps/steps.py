@@ -37,7 +37,7 @@ from .run_version import RunVersion
 from .task_groups import failing_groups
 from .uncalled_steps import UncalledSteps
 from .workflow_run import WorkflowRun
-from .writes import storable, storable_step
+from .writes import fatal, storable, storable_step
 
 log = logging.getLogger("trilog")
 
@@ -117,13 +117,11 @@ class Steps:
         if defaults is None or (cursor := defaults.cursor_after(stored)) is None:
             return
         try:
-            value = as_json(cursor, "store them")
+            value = as_json(cursor, "store the defaults that the type has added to the input")
         except TrilogError as error:
-            advice = (
-                "A generated default, such as a random id, would change on every replay, so "
-                "generate such a value in a step"
-            )
-            self._advice.once("defaults", f"has defaults in its input. {error}. {advice}")
+            if not defaults.are_repeatable:
+                advice = "They would change in every replay, so generate such values in a step"
+                raise fatal(self._attempt, f"{error}. {advice}") from None
         else:
             fields = {"value": value, "sequence": next(self._save_numbers)}
             yield from self.store("save", input_defaults.CURSOR, fields)
