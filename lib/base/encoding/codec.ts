@@ -14,7 +14,7 @@ import type { Packable } from "./msgpack.ts";
  * A callback for each field that has a value but is omitted, because the reader's feature level
  * does not support it. `since` is the level that the field needs. See also {@link abilitySince}.
  */
-export type OnOmitted = (field: string, since: number, isAbility: boolean) => void;
+export type OnOmitted = (field: string, since: number, isAbility?: boolean) => void;
 
 /** Encodes and decodes one type. Some fields may require a feature level; see {@link since}. */
 export interface Codec<T> {
