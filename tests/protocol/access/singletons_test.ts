@@ -9,7 +9,7 @@ import { SEALED_EPOCH, successionHeader } from "../../../lib/protocol/jobs/singl
 import { appendUniqueMethod, produceMethod, takeIdMethod } from "../../../lib/protocol/mod.ts";
 import { sleep } from "../../../lib/base/time/clock.ts";
 import { RawWorker } from "../../coordinator/workflows/raw_worker.ts";
-import { rejectsWith } from "../../support/refusals.ts";
+import { failure } from "../../coordinator/jobs/results/scenario.ts";
 import { SecuredCluster } from "./secured_cluster.ts";
 
 const ADD = "POST /topics/orders/messages";
@@ -42,7 +42,7 @@ Deno.test("replace and follow need consume, in the library and over HTTP", () =>
           .body,
       );
     for (const singleton of ["replace", "follow"]) {
-      await rejectsWith("not_authorized", web.client.enqueue("orders", 2, { id: "x", singleton }));
+      await failure(web.client.enqueue("orders", 2, { id: "x", singleton }), "not_authorized");
       assertEquals((await overHttp(singleton)).code, "not_authorized");
     }
     assertEquals([(await overHttp("skip")).duplicate, await states()], [true, ["ready"]]);
@@ -82,12 +82,9 @@ Deno.test("a header cancels nothing, and no sender can seal its own batch", () =
       uniqueForMs: 1,
     };
     const refusal = "out_of_order_sequence";
-    await rejectsWith(refusal, send(produceMethod, { batch: unique.batch, acks: "quorum" }));
-    await rejectsWith(
-      refusal,
-      send(appendUniqueMethod, { ...unique, following: [], merged: null }),
-    );
-    await rejectsWith("invalid_argument", send(takeIdMethod, { ...unique, singleton: "skip" }));
+    await failure(send(produceMethod, { batch: unique.batch, acks: "quorum" }), refusal);
+    await failure(send(appendUniqueMethod, { ...unique, following: [], merged: null }), refusal);
+    await failure(send(takeIdMethod, { ...unique, singleton: "skip" }), "invalid_argument");
 
     await send(takeIdMethod, { ...unique, batch: batchWith(0), singleton: "skip" });
     await client.enqueue("orders", 3, { headers: FORGED });
