@@ -65,7 +65,7 @@ export const LIBRARIES: readonly Library[] = [
   {
     name: "trilog/testing",
     sections: {
-      "Testing a handler": "runJob RunJobOptions JobRun ChildRun SentJobMessage",
+      "Testing a handler": "runJob RunJobOptions JobRun ChildRun SentJobMessage withMemoryStore",
       "Testing a release": "replayJobs ReplayReport ReplayedJob ReplayError",
       "Testing with a server":
         "startServer TestServer TestServerOptions QueueSelection IdleOptions",

@@ -8,7 +8,8 @@ export const PYTHON_MODULES: readonly Library[] = [
     sections: {
       "Connecting": "Client",
       "Queues": "Queue Settings AddOptions NewJob AddManyError Duration Counts",
-      "Running jobs": "Worker Job Middleware PermanentError Retry Release JobLogHandler " +
+      "Running jobs":
+        "Worker SharedSlots Job Middleware PermanentError Retry Release JobLogHandler " +
         "JobLogFilter",
       "Steps, waits and children": "Step SendOptions SendAtEndOptions NewMessage Signal " +
         "Suspended StepError ChildError Child ChildOutcome Parent",
@@ -49,7 +50,7 @@ export const PYTHON_MODULES: readonly Library[] = [
     name: "trilog.testing",
     sections: {
       "Testing": "run_job run_job_async RunOptions SentSignal JobRun SentMessage Wait Server " +
-        "replay_jobs replay_jobs_async ReplayReport ReplayedJob ReplayError",
+        "memory_store replay_jobs replay_jobs_async ReplayReport ReplayedJob ReplayError",
     },
   },
   {

@@ -6,6 +6,7 @@
  * @module
  */
 
+export { withMemoryStore } from "./memory_store.ts";
 export { replayJobs } from "./replay_jobs.ts";
 export { type ReplayedJob, ReplayError, type ReplayReport } from "./replay_types.ts";
 export { runJob } from "./run_job.ts";

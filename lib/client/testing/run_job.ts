@@ -18,6 +18,7 @@ import { failureOf } from "../workflows/failed_steps.ts";
 import { codeOf } from "../workflows/failure_codes.ts";
 import { clippedStepError, problemOfStepName } from "../../protocol/jobs/job_steps.ts";
 import { LocalJob, type Surroundings } from "./local_job.ts";
+import { withMemoryStore } from "./memory_store.ts";
 import type { JobRun, RunJobOptions } from "./run_types.ts";
 import type { LocalQueue } from "./local_queue.ts";
 
@@ -38,7 +39,8 @@ const DEFAULT_MAX_RESTARTS = 100;
 /**
  * Runs a job of a queue or a subscription in this process, and resolves with what it has done. The
  * client is not used. No time passes: retries and sleeps end at once, and so does a timeout if none of the
- * wait's signals is given. As on a server, the handler starts again after each wait.
+ * wait's signals is given. As on a server, the handler starts again after each wait. The `kv` and
+ * the locks of all clients use a store in memory (see {@link withMemoryStore}).
  *
  * A failing handler does not make the call reject. Only a mistake in the test does, such as an
  * invalid input or a child without a handler. So does a job that would be held,
@@ -96,7 +98,7 @@ export async function runJob<Input, Output, Data, Result>(
   }
   job.record.preset("cursor", cursors);
   job.givenSteps = new Set(Object.keys({ ...steps, ...failures }));
-  const run = await job.run();
+  const run = await withMemoryStore(() => job.run());
   if (run.state !== "done" || declared.output === undefined || declared.keepResultsMs === 0) {
     return run as Required<JobRun<Result>>;
   }

@@ -48,7 +48,7 @@ export function isScheduleName(name: unknown): name is string {
 export const scheduleName: t.Codec<string> = {
   encode(name, level = Infinity, onOmitted) {
     if (level < TENANT_SCHEDULES_LEVEL && !isValidName(name)) {
-      onOmitted?.("a name with : or @", TENANT_SCHEDULES_LEVEL);
+      onOmitted?.("a name with : or @", TENANT_SCHEDULES_LEVEL, false);
     }
     return name;
   },

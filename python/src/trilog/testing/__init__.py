@@ -1,5 +1,6 @@
 """Helps to test applications, with or without a server. pytest gets these as fixtures."""
 
+from ._memory_store import memory_store
 from ._replay_jobs import replay_jobs, replay_jobs_async
 from ._replay_records import ReplayedJob, ReplayError, ReplayReport
 from ._run import run_job, run_job_async
@@ -16,6 +17,7 @@ __all__ = [
     "SentSignal",
     "Server",
     "Wait",
+    "memory_store",
     "replay_jobs",
     "replay_jobs_async",
     "run_job",

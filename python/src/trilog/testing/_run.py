@@ -14,6 +14,7 @@ from .._worker.wrappers import is_async
 from ._local_job import LocalJob, Surroundings
 from ._local_run import own_loop
 from ._log_level import worker_log_level
+from ._memory_store import memory_store
 from ._run_records import JobRun, RunOptions, SentSignal
 
 _DEFAULT_MAX_RESTARTS = 100
@@ -25,7 +26,8 @@ def run_job(
     """Runs a job with the queue's handler, and returns what it has done. It sends no request.
 
     No time passes: retries and sleeps end at once, and so does a timeout if none of the wait's
-    signals is given. As on a server, the handler starts again after each wait.
+    signals is given. As on a server, the handler starts again after each wait. The `kv` and the
+    locks of all clients use a store in memory (see `memory_store`).
 
     The finished record of a job with steps or waits is replayed once. If a worker would hold the
     job, because its handler takes another path in a replay, the call raises `invalid_argument`.
@@ -33,7 +35,7 @@ def run_job(
     job = _job_of(queue, data, options)
     # As in a worker, all runs share one event loop, to which a pool of connections may be bound.
     loop = None
-    with contextlib.ExitStack() as stack, worker_log_level():
+    with contextlib.ExitStack() as stack, worker_log_level(), memory_store():
         for delivery in job.deliveries():
             if is_async(delivery.handler):
                 loop = loop or stack.enter_context(own_loop("run the job", "run_job_async"))
@@ -48,7 +50,7 @@ async def run_job_async(
 ) -> JobRun[Output]:
     """Like `run_job`, with `async` handlers in this event loop, and blocking ones in a thread."""
     job = _job_of(queue, data, options)
-    with worker_log_level():
+    with worker_log_level(), memory_store():
         for delivery in job.deliveries():
             if is_async(delivery.handler):
                 await delivery.run_async()

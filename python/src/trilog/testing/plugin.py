@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from . import JobRun, Server, run_job
+from . import JobRun, Server, memory_store, run_job
 
 
 @pytest.fixture
@@ -16,6 +16,10 @@ def trilog_server() -> Iterator[Server]:
 
 
 @pytest.fixture
-def trilog_run() -> Callable[..., JobRun[Any]]:
-    """The function that runs a job of a queue without a server: trilog_run(queue, data)."""
-    return run_job
+def trilog_run() -> Iterator[Callable[..., JobRun[Any]]]:
+    """The function that runs a job of a queue without a server: trilog_run(queue, data).
+
+    Until the test ends, the `kv` and the locks of all clients use a store in memory.
+    """
+    with memory_store():
+        yield run_job
