@@ -195,3 +195,14 @@ def test_a_write_with_an_old_count_is_repeated_only_if_it_cannot_have_happened()
 def test_a_write_with_a_given_id_has_no_count():
     given = next(operations.delete("a", {"request_id": "mine"}, WriteCount()))
     assert given.method == "DELETE" and "store_writes" not in given.fields
+
+
+def test_a_watch_needs_one_connection_for_all_its_changes(either, client, name, monkeypatch):
+    readers = []
+    finish = ChangeReader.finish
+    monkeypatch.setattr(ChangeReader, "finish", lambda *it: (readers.append(it[0]), finish(*it))[1])
+    watch = either.kv.watch(name, after=client.kv.revision())
+    for number in range(5):
+        client.kv.set(name, number)
+        assert next(watch).json() == number
+    assert len(readers) >= 5 and all(reader.is_reusable for reader in readers)

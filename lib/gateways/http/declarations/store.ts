@@ -158,6 +158,11 @@ export const STORE_ROUTES = {
     does: "stream the changes to keys as server-sent events",
     headers: {
       "Last-Event-ID": optional(text, "The id of the last event received. It overrides `after`."),
+      "Trilog-Long-Poll": optional(
+        text,
+        "With `true`, the response ends after the first changes, or after ten seconds without " +
+          "any, and the connection stays open for the next request.",
+      ),
     },
     takes: {
       prefix,

@@ -60,13 +60,28 @@ export class StoreWatches {
     try {
       const { after, first } = await this.start(exchange, watch.prefix, lastEventId ?? watch.after);
       const parts = this.parts(watch, first, exchange.signal());
-      return { status: 200, headers: HEADERS, body: RETRY_FIELD + idField(after), parts };
+      const head = { status: 200, headers: HEADERS, body: RETRY_FIELD + idField(after) };
+      if (exchange.headers["trilog-long-poll"] !== "true") return { ...head, parts };
+      return { ...head, body: head.body + await this.firstEvents(exchange, parts) };
     } catch (thrown) {
       const error = toTrilogError(thrown);
       if (lastEventId === undefined || !isTemporary(error)) throw error;
       // A browser never reconnects after a status other than 200.
       return { status: 200, headers: HEADERS, body: RETRY_FIELD + failureEvent(error) };
     }
+  }
+
+  /** Returns the start of a stream, up to its first change or failure. */
+  private async firstEvents(exchange: Exchange, parts: AsyncIterable<string>): Promise<string> {
+    const endMs = this.clock.monotonicMs() + LONG_POLL_MS;
+    let text = "";
+    for await (const part of parts) {
+      text += part;
+      const isOver = this.clock.monotonicMs() >= endMs || exchange.isServerStopping();
+      if (isOver || part.includes("data: ")) break;
+    }
+    exchange.reauthorize();
+    return text;
   }
 
   /** Reads the first changes before the response begins, so that a refusal gets its own status. */

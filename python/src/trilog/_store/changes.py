@@ -1,7 +1,8 @@
 """Reads the store's stream of changes as a series of long polls.
 
 An exchange ends as soon as it has whole changes, and the next one resumes at their revision. A
-watch therefore fails over, logs in and leaves a silent server like any other request.
+watch therefore fails over, logs in and leaves a silent server like any other request. A
+server that knows the header `Trilog-Long-Poll` ends the response itself, so the connection is kept.
 """
 
 import json
@@ -40,6 +41,12 @@ class ChangeReader(ResponseReader):
         is_stream = self._headers.get(b"content-type", b"").startswith(b"text/event-stream")
         if self._status != 200 or not is_stream:
             return response
+        if is_whole := b"content-length" in self._headers:
+            if response is None:
+                return None
+            self._parts = [response.body]
+        else:
+            self.is_reusable = False
         *events, self._rest = b"".join([self._rest, *self._parts]).split(b"\n\n")
         self._parts, self._received = [], self._received + len(data)
         try:
@@ -53,6 +60,8 @@ class ChangeReader(ResponseReader):
         elif self._failure is not None:
             status = 400 if self._failure["code"] in _FINAL_CODES else 503
             return self._response(status, {"status": "failure", **self._failure})
+        elif is_whole:
+            is_due = True
         elif has_ended:
             raise ConnectionError("the server has ended the stream")
         else:
@@ -71,7 +80,6 @@ class ChangeReader(ResponseReader):
             self._revision = int(fields[b"id"])
 
     def _response(self, status: int, fields: Fields) -> HttpResponse:
-        self.is_reusable = False
         return self.finish(status, json.dumps(fields).encode())
 
 
@@ -85,6 +93,8 @@ def next_changes(
         {"prefix": text_start(prefix), "after": after},
         RESPONSE_TIMEOUT + _KEEP_ALIVE_SECONDS,
         is_abandoned=is_abandoned,
+        # A server would not end its response at the revision `until`.
+        headers={"trilog-long-poll": "true"} if until == math.inf else {},
         new_reader=lambda: ChangeReader(after, until),
     )
     changes = map(change_of, response["changes"])
