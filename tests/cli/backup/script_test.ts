@@ -65,7 +65,7 @@ async function runWithStandIns(
 }
 
 Deno.test(
-  "store-and-rest rests four times as long as the servers were burdened, also after a failure",
+  "store-and-rest rests four times as long as the servers were burdened, but briefly after a failure",
   {
     ignore: skipOnWindows("a Unix shell"),
   },
@@ -75,7 +75,8 @@ Deno.test(
         const times = { lockSeconds: 600, backupSeconds, backupStatus };
         const { success, printed, slept } = await runWithStandIns("store-and-rest", times);
         assertEquals(success, backupStatus === 0);
-        assert(slept > 4 * backupSeconds && slept < 4 * backupSeconds + 14, `it slept ${slept} s`);
+        const least = Math.min(4 * (backupSeconds + 1), success ? Infinity : 20);
+        assert(slept >= least && slept < least + 10, `it slept ${slept} s`);
         assertEquals(printed.includes("the next one begins in"), backupSeconds === 100);
       }
     }
