@@ -113,5 +113,5 @@ def test_a_fair_queue_prefetches_fewer_jobs(clock, fields, wanted):
     queue._demand._prefetch = 1_000
     queue._demand.record_run(1 / 256)
     queue.receive({"jobs": [], "may_prefetch": True, **fields}, 0)
-    idle = mock.Mock(plan=assignment.plan, free_slots=1)
+    idle = Assignment(mock.Mock(), 0, Plan(None, 1, False))
     assert queue._demand.of([idle], 0) == {"max": wanted, "immediate": 1}

@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 import inspect
 from datetime import UTC, datetime
-from unittest import mock
 
 import pytest
 

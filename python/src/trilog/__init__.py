@@ -76,6 +76,7 @@ from ._registrations import AsyncConsumer, AsyncProducer, Consumer, Producer
 from ._rerun import LeftOutJobs, RerunReport, StillDeadJobs
 from ._schedules import AsyncSchedules, ScheduleOptions, Schedules
 from ._search import FoundJob, SearchFilter, SearchOmission, SearchPage
+from ._shared_slots import SharedSlots
 from ._store.acquisition import LockOptions
 from ._store.holders import LockHolder
 from ._store.kv import AsyncKeyValueStore, KeyValueStore
@@ -182,6 +183,7 @@ __all__ = [
     "SendOptions",
     "Settings",
     "SettingsDict",
+    "SharedSlots",
     "Signal",
     "Statistics",
     "Step",

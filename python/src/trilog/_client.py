@@ -16,6 +16,7 @@ from ._reader import AsyncReader, Reader, ReaderOptions, Records, find_offset
 from ._records import Input, Output
 from ._registrations import AsyncConsumer, AsyncProducer, Consumer, Producer, register
 from ._search import SearchFilter, SearchPage, page_of, search_request
+from ._shared_slots import SharedSlots
 from ._store.acquisition import LockOptions
 from ._store.holders import Holders, LockHolder, lock_key, read_holder
 from ._store.kv import AsyncKeyValueStore, KeyValueStore
@@ -30,6 +31,13 @@ class _BaseClient:
         self._middleware: list[Middleware] = []
         self._declarations = Declarations()
         self._closings = Closings()
+
+    def slots(self, size: int) -> SharedSlots:
+        """Returns a limit on the jobs that several queues run at a time in one process.
+
+        Pass it to each of them, as in `@queue.handler(slots=slots)`, or to their `Worker`.
+        """
+        return SharedSlots(size)
 
     def middleware(self, function: DeclaredMiddleware, /) -> DeclaredMiddleware:
         """Like `Queue.middleware`, for all queues of this client. It encloses their own."""

@@ -30,6 +30,8 @@ def add_worker_flags(parser: argparse.ArgumentParser) -> None:
     add("--processes", type=int, default=1, metavar="N", help="processes that run handlers (1)")
     concurrency = "jobs of each queue that run at a time in each process"
     add("--concurrency", type=int, metavar="N", help=concurrency)
+    slots = "jobs of all queues together that run at a time in each process"
+    add("--slots", type=int, metavar="N", help=slots)
     add("--prefetch", type=int, default=1_000, metavar="N", help="short jobs to fetch ahead (1000)")
     grace = "time to finish at a stop (30, or 25 in Kubernetes)"
     add("--grace", type=float, metavar="SECONDS", help=grace)

@@ -29,7 +29,7 @@ class Demand:
 
     def of(self, assignments: Sequence[Assignment], leased: int) -> Fields | None:
         """Returns the fields of a poll for the processes that accept jobs, if one is worthwhile."""
-        slots = sum(one.plan.concurrency for one in assignments)
+        slots = sum(one.expected_slots for one in assignments)
         immediate = sum(max(0, one.free_slots) for one in assignments)
         seconds = _FAIR_PREFETCH_SECONDS if self.is_fair else _PREFETCH_SECONDS
         ahead = slots * seconds / max(self._mean_run_seconds, 1e-6)
@@ -38,4 +38,5 @@ class Demand:
         room = min(room, MAX_BATCH, MAX_HELD - leased)
         if room < (1 if immediate > 0 else max(1, min(MAX_BATCH, ahead // 2))):
             return None
-        return {"max": room, "immediate": min(room, immediate)}
+        fields = {"max": room, "immediate": min(room, immediate)}
+        return {**fields, "wait_seconds": 0} if any(one.has_turn for one in assignments) else fields

@@ -46,6 +46,14 @@ class Delivery(NamedTuple):
 
 
 @dataclass(eq=False)
+class SlotShare:
+    """The slots that several queues share in one process."""
+
+    size: int
+    assignments: list[Assignment] = field(default_factory=list)
+
+
+@dataclass(eq=False)
 class Assignment:
     """The jobs of one queue in one process."""
 
@@ -64,15 +72,55 @@ class Assignment:
     overdue: set[str] = field(default_factory=set)
     #: Their starts have not been checked. One check is scheduled exactly while there are any.
     deliveries: deque[Delivery] = field(default_factory=deque)
+    share: SlotShare | None = None
+    #: Whether it takes no jobs until its process has a shared slot for it.
+    awaits_turn: bool = False
+    #: Whether it takes no jobs until the queues before it have had their turns at a new process.
+    is_held_back: bool = False
+    #: Whether others are waiting for its next poll, which must therefore not wait for jobs.
+    has_turn: bool = False
+    #: Is called once, when it has started a job or has found none.
+    on_opened: Callable[[], None] | None = None
 
     @property
     def accepts_jobs(self) -> bool:
-        return self.process.accepts_jobs and not self.overdue
+        is_waiting = self.awaits_turn or self.is_held_back
+        return self.process.accepts_jobs and not self.overdue and not is_waiting
+
+    @property
+    def expected_slots(self) -> float:
+        """The slots on which it can count while it has a backlog."""
+        if self.share is None:
+            return self.plan.concurrency
+        others = sum(1 for one in self.share.assignments if one.open and one is not self)
+        return min(self.plan.concurrency, self.share.size / (others + 1))
 
     @property
     def free_slots(self) -> int:
         """It is negative while the process has prefetched jobs."""
-        return self.plan.concurrency - len(self.open) + len(self.vacated)
+        share, held = self.share, len(self.open) - len(self.vacated)
+        if share is None:
+            return self.plan.concurrency - held
+        free = self.plan.concurrency - held
+        if len(self.unstarted) < share.size:
+            taken = sum(len(one.open) - len(one.vacated) for one in share.assignments)
+            if taken < share.size:
+                return min(free, share.size - taken)
+        # One job shows that the queue has work, and gets it a place in the line.
+        return min(free, 1 - len(self.unstarted))
+
+    def end_turn(self, has_jobs: bool) -> None:
+        self.has_turn = False
+        if self.share is not None:
+            self.awaits_turn |= has_jobs
+            self.process.link.send(("turn", self.number, has_jobs))
+        if not has_jobs:
+            self.end_opening()
+
+    def end_opening(self) -> None:
+        if (on_opened := self.on_opened) is not None:
+            self.on_opened = None
+            on_opened()
 
     def confirm_report(self, result: Fields) -> None:
         """Passes on the cluster's response to an outcome, which the hooks of the process await."""

@@ -44,6 +44,7 @@ class Ledger:
         #: The dead jobs that have arrived while no process could call `on_dead`.
         self._deaths: list[Fields] = []
         self.assignments: list[Assignment] = []
+        self.last_start = -math.inf
         self._deadlines = Deadlines(leases, self._give_up) if abort_when_cut_off else None
         self.renewals = Renewals(
             leases, self._lose, self._cancel, self.leave_cluster, self._deadlines
@@ -96,6 +97,9 @@ class Ledger:
             names = [job["job"] for job in share]
             assignment.deliveries.append(Delivery(deadline, names, had_room))
             assignment.process.link.send(("jobs", assignment.number, share, terms))
+        for assignment in self.assignments:
+            if assignment.has_turn:
+                assignment.end_turn(assignment in shares)
 
     def _check_starts_after(self, seconds: float, assignment: Assignment) -> None:
         """A timer for each delivery would wake the supervisor once more for nearly every job."""
@@ -130,6 +134,8 @@ class Ledger:
 
     def start(self, assignment: Assignment, name: str) -> None:
         assignment.unstarted.discard(name)
+        self.last_start = time.monotonic()
+        assignment.end_opening()
 
     def set_vacated(self, assignment: Assignment, name: str, is_vacated: bool) -> None:
         if is_vacated and name in assignment.open:

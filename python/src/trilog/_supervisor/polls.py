@@ -66,6 +66,10 @@ class Polls:
         #: Must be set whenever the demand may have grown.
         self.wakeup = Wakeup()
 
+    @property
+    def is_polling(self) -> bool:
+        return self._is_polling
+
     async def run(self) -> None:
         """Returns after `stop`, once no response with jobs can arrive any more."""
         try:
@@ -162,7 +166,7 @@ class Polls:
         response_timeout: float | None = None,
     ) -> Fields | None:
         """Returns None if a later request has overtaken this one."""
-        wait_seconds = self._poll_seconds(demand)
+        wait_seconds = demand.get("wait_seconds", self._poll_seconds(demand))
         demand = {**demand, "wait_seconds": wait_seconds, "worker_name": self._worker_name}
         queue = self._leases.queue
         demand["version"] = queue.version

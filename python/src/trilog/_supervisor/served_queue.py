@@ -5,6 +5,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any
 
 from .._worker.options import WorkerOptions, default_name
+from .handler_process import Assignment
 from .leases import Leases
 from .ledger import Ledger
 from .log_lines import LogLines
@@ -53,6 +54,15 @@ class ServedQueue:
     def wake(self) -> None:
         self._polls.wakeup.set()
         self._changed.set()
+
+    def begin_turn(self, assignment: Assignment) -> None:
+        """A poll that is still waiting shows that the queue has no job for the turn."""
+        assignment.awaits_turn = False
+        if self.is_ready and not self._polls.is_polling:
+            assignment.has_turn = True
+        else:
+            assignment.end_turn(False)
+        self.wake()
 
     def stop(self, abandon_poll_at: float) -> None:
         """Takes no more jobs. A server may hang, so the last poll is awaited only for a while."""

@@ -18,9 +18,10 @@ from .._worker.options import WorkerOptions
 from .._worker.protocol import FLUSH_SECONDS, START_SECONDS, FromHandlers, Plan
 from .._worker.stop import LAST_POLL_SECONDS
 from .._worker.stop_signals import STOP_SIGNALS
-from .handler_process import Assignment, HandlerProcess
+from .handler_process import Assignment, HandlerProcess, SlotShare
 from .leases import Leases
 from .log_relay import LogRelay
+from .opening import open_in_turns
 from .served_queue import ServedQueue
 from .turns import Turns
 
@@ -84,6 +85,16 @@ class Supervisor:
             case "vacate" | "regain" as kind, number, name if assignments:
                 queue, assignment = assignments[number]
                 queue.ledger.set_vacated(assignment, name, kind == "vacate")
+            case "await_turn", number if assignments:
+                assignments[number][1].awaits_turn = True
+            case "turn", number if assignments:
+                queue, assignment = assignments[number]
+                queue.begin_turn(assignment)
+            case "resize", number, size if assignments:
+                queue, assignment = assignments[number]
+                assert assignment.share is not None
+                assignment.share.size = size
+                queue.wake()
             case "progress", number, name, value if assignments:
                 queue, assignment = assignments[number]
                 queue.ledger.set_progress(assignment, name, value)
@@ -106,6 +117,7 @@ class Supervisor:
         """A process that has imported newer code may declare other queues or settings."""
         earlier, self._declared = self._declared, {}
         occurrences: Counter[str] = Counter()
+        shares: dict[int, SlotShare] = {}
         self._assignments[process] = []
         for number, plan in enumerate(plans):
             bare = plan.queue
@@ -116,7 +128,13 @@ class Supervisor:
             queue = self._declared[key] = earlier[key] if key in earlier else self._serve(plan)
             queue.ledger.assignments.append(assignment := Assignment(process, number, plan))
             self._assignments[process].append((queue, assignment))
+            if plan.slots is not None:
+                first, size = plan.slots
+                assignment.share = shares.setdefault(first, SlotShare(size))
+                assignment.share.assignments.append(assignment)
             queue.wake()
+        if self._options.max_jobs or self._options.max_memory:
+            open_in_turns(self._assignments[process])
         self._stop_unused_queues()
 
     def _serve(self, plan: Plan) -> ServedQueue:
@@ -132,6 +150,9 @@ class Supervisor:
 
     def _announce(self, plan: Plan) -> None:
         text = f"is ready, with a concurrency of {plan.concurrency}"
+        if plan.slots is not None:
+            size = plan.slots[1]
+            text = f"is ready, with {min(plan.concurrency, size)} of {size} shared slots"
         if self._options.processes > 1:
             text += f" in each of {self._options.processes} processes"
         self.log.write(logging.INFO, f"The worker of {plan.queue.label} {text}")

@@ -17,11 +17,13 @@ from .._errors import Suspended, TrilogError
 from .._holds import HOLD_SECONDS
 from .._logs import escaped, label_of, log_fields_of
 from .._options import Fields
+from .._shared_slots import SharedSlots, Wake
 from .hooks import Hooks
 from .lifetime import Lifetime
 from .outcomes import ended_error, time_out
 from .protocol import AT_ONCE, FromHandlers, HardLimit, timeout_message
-from .slots import MAX_TASKS_WITHOUT_SLOT, MAX_THREADS_WITHOUT_SLOT, Slots, Wake
+from .seat import Seat
+from .slots import MAX_TASKS_WITHOUT_SLOT, MAX_THREADS_WITHOUT_SLOT, Slots
 
 log = logging.getLogger("trilog")
 
@@ -41,6 +43,7 @@ class Dispatcher:
         *,
         has_hard_timeout: bool,
         has_tasks: bool,
+        shared: SharedSlots | None,
     ) -> None:
         """`send` reaches the supervisor, which knows the queue by its `number`."""
         self.hooks = hooks
@@ -50,7 +53,14 @@ class Dispatcher:
         self._send = send
         self._lifetime = lifetime
         self._has_hard_timeout = has_hard_timeout
+        #: Starts the attempts that `next` returns. The host sets it once the runner exists.
+        self.start_jobs: Wake = lambda: None
+        self._seat: Seat | None = None
         self._lock = threading.Lock()
+        if shared is not None:
+            pool = shared._pool
+            self._seat = Seat(pool, number, send, lifetime.alarm, self._needs, self._use_turn)
+            self._lock = pool.lock
         self._waiting: deque[Attempt] = deque()
         self._running: dict[str, Attempt] = {}
         self._slots = Slots(
@@ -129,16 +139,72 @@ class Dispatcher:
         """Gives a free slot to an attempt. Its runner must call `begin`, and always `finish`."""
         self._release_expired()
         with self._lock:
-            while self._waiting and self._slots.has_room:
-                if self._lifetime.is_over:
-                    break
-                attempt = self._waiting.popleft()
-                if attempt.end_reason is None:
-                    self._running[attempt.name] = attempt
-                    self._slots.occupy(attempt.name)
-                    attempt.slot_owner = self
-                    return attempt
+            if (seat := self._seat) is None:
+                return self._next()
+            attempt = self._next()
+            wakes = self._settle(seat)
+            if attempt is None and (attempt := self._next()) is not None:
+                wakes += self._settle(seat)
+        for wake in wakes:
+            wake()
+        return attempt
+
+    def _next(self) -> Attempt | None:
+        while self._waiting and self._slots.has_room and not self._lifetime.is_over:
+            attempt = self._waiting[0]
+            if attempt.end_reason is None and self._seat and not self._seat.take(attempt.name):
+                break
+            self._waiting.popleft()
+            if attempt.end_reason is None:
+                self._running[attempt.name] = attempt
+                self._slots.occupy(attempt.name)
+                attempt.slot_owner = self
+                return attempt
         return None
+
+    def _needs(self) -> tuple[bool, bool]:
+        has_room = self._slots.has_room and not self._lifetime.is_over
+        return self._slots.may_regain or (has_room and bool(self._waiting)), has_room
+
+    def _settle(self, seat: Seat) -> list[Wake]:
+        wakes = seat.settle()
+        while regained := self._slots.hand_over(seat.take):
+            wakes += regained + seat.settle()
+        return wakes
+
+    def _use_turn(self) -> None:
+        # The seat must be settled even if the runner's event loop is blocked.
+        with self._slots_changing():
+            has_jobs = bool(self._waiting)
+        if has_jobs:
+            self.start_jobs()
+
+    def end_turn(self, has_jobs: bool) -> None:
+        assert self._seat is not None
+        with self._slots_changing():
+            self._seat.end_turn(has_jobs)
+        self.start_jobs()
+
+    def follow_slots(self, is_following: bool) -> None:
+        """Begins or ceases to tell the supervisor the size of the shared slots."""
+        if (seat := self._seat) is not None:
+            with self._lock:
+                if is_following:
+                    seat.pool.members.add(seat)
+                    seat.resize(seat.pool.size)
+                else:
+                    seat.pool.members.discard(seat)
+
+    def supervise_seat(self) -> None:
+        """Releases the jobs that have waited too long for a shared slot."""
+        if (seat := self._seat) is None:
+            return
+        released: deque[Attempt] = deque()
+        with self._slots_changing():
+            if seat.must_release(bool(self._waiting), monotonic()):
+                released, self._waiting = self._waiting, released
+        for attempt in released:
+            attempt.end("release", AT_ONCE, ended_error())
 
     def _release_expired(self) -> None:
         """Releases the next jobs if they have expired here, so that the cluster discards them."""
@@ -153,6 +219,8 @@ class Dispatcher:
         with self._slots_changing():
             if not self._slots.vacate(attempt.name):
                 return
+            if self._seat is not None:
+                self._seat.free(attempt.name)
             self._send(("vacate", self._number, attempt.name))
         # The thread that supervises starts a prefetched job.
         self._lifetime.alarm.set()
@@ -169,7 +237,7 @@ class Dispatcher:
     def _slots_changing(self) -> Iterator[None]:
         with self._lock:
             yield
-            wakes = self._slots.hand_over()
+            wakes = self._settle(self._seat) if self._seat else self._slots.hand_over(None)
         for wake in wakes:
             wake()
 
@@ -177,6 +245,8 @@ class Dispatcher:
         with self._slots_changing():
             self._running.pop(attempt.name, None)
             self._slots.free(attempt.name)
+            if self._seat is not None:
+                self._seat.free(attempt.name)
 
     def begin(self, attempt: Attempt) -> bool:
         """Returns whether the handler may be called. Nothing may block between this and the call.

@@ -13,6 +13,7 @@ from .._clock import monotonic
 from .._definition import Definition
 from .._errors import TrilogError, invalid
 from .._logs import enable_worker_log
+from .._shared_slots import MAX_CONCURRENCY, SharedSlots
 from .._steps.asyncio_check import warn_about_unknown_python
 from .._transport import Transport
 from .channel import Channel
@@ -34,7 +35,9 @@ _LAST_HOOK_SECONDS = 1
 class Host:
     """One thread calls `connect` and the methods that wait. Any thread may call `stop`."""
 
-    def __init__(self, queues: Sequence[Definition], options: WorkerOptions) -> None:
+    def __init__(
+        self, queues: Sequence[Definition], options: WorkerOptions, slots: SharedSlots | None = None
+    ) -> None:
         if not queues:
             raise invalid("start a worker", "it has no queue. Pass a queue that has a handler")
         enable_worker_log()
@@ -46,6 +49,8 @@ class Host:
         if self.needs_event_loop:
             warn_about_unknown_python()
         self._options = options
+        common = slots or (SharedSlots(options.slots) if options.slots else None)
+        self._slots = [common or queue.slots for queue in queues]
         self._context = ApplicationContext()
         self._lifetime = Lifetime(options, lambda message: self._channel.send(message))
         self.signals = self._lifetime.signals
@@ -75,8 +80,14 @@ class Host:
         return [attempt for one in self._dispatchers for attempt in one.running_attempts]
 
     def plans(self) -> list[Plan]:
-        concurrency = self._options.concurrency
-        return [Plan.of(queue, concurrency or queue.concurrency) for queue in self._queues]
+        plans = []
+        for queue, slots in zip(self._queues, self._slots, strict=True):
+            default = 1 if slots is None else MAX_CONCURRENCY
+            shared = None if slots is None else (self._slots.index(slots), slots.size)
+            plans.append(
+                Plan.of(queue, self._options.concurrency or queue.concurrency or default, shared)
+            )
+        return plans
 
     def stop(self, grace_seconds: float) -> None:
         self._lifetime.stop.request(grace_seconds)
@@ -106,10 +117,13 @@ class Host:
                 if own_loop is None
                 else TaskRunner(dispatcher, queue.handler, self._context, transports[key], own_loop)
             )
+            dispatcher.start_jobs = self._runners[-1].start_jobs
         threading.Thread(
             target=self._listen, args=(on_disconnect,), name="trilog-listener", daemon=True
         ).start()
         channel.send(("hello", plans))
+        for dispatcher in self._dispatchers:
+            dispatcher.follow_slots(True)
 
     def _dispatcher_of(self, number: int, queue: Definition, plan: Plan) -> Dispatcher:
         def on_idle_hooks() -> None:
@@ -128,6 +142,7 @@ class Host:
             hooks,
             has_hard_timeout=is_hard,
             has_tasks=has_tasks,
+            shared=self._slots[number],
         )
 
     def run_jobs(self) -> None:
@@ -169,6 +184,8 @@ class Host:
         self._supervise_until(lambda: self._is_disconnected)
 
     def close(self) -> None:
+        for dispatcher in self._dispatchers:
+            dispatcher.follow_slots(False)
         for runner in self._runners:
             runner.close()
 
@@ -181,6 +198,7 @@ class Host:
             if monotonic() < stop.abort_at:
                 alarm.set(stop.abort_at)
             for dispatcher, runner in zip(self._dispatchers, self._runners, strict=True):
+                dispatcher.supervise_seat()
                 if not dispatcher.is_idle:
                     dispatcher.supervise()
                     runner.start_jobs()
@@ -206,6 +224,8 @@ class Host:
             case "jobs", number, jobs, terms:
                 self._dispatchers[number].add(jobs, terms)
                 self._runners[number].start_jobs()
+            case "turn", number, has_jobs:
+                self._dispatchers[number].end_turn(has_jobs)
             case "deaths", number, deaths, terms:
                 self._dispatchers[number].add_deaths(deaths, terms)
             case "lost", number, names:

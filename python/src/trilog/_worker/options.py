@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from .._errors import invalid
 from .._options import Duration, seconds_of
-from .._queue import checked_concurrency
+from .._shared_slots import checked_concurrency
 
 _GRACE_SECONDS = 30
 #: Kubernetes kills a container 30 seconds after SIGTERM, and the jobs must be released before that.
@@ -19,13 +19,14 @@ MAX_PROCESSES = 128
 
 @dataclass(frozen=True)
 class WorkerOptions:
-    """Each field is a flag of the command. Only the first five apply to a `Worker`."""
+    """Each field is a flag of the command. Only the first six apply to a `Worker`."""
 
     concurrency: int | None = None
     prefetch: int = 1_000
     grace: float | None = None
     name: str | None = None
     abort_when_cut_off: bool = False
+    slots: int | None = None
     processes: int = 1
     #: Windows has no handler process that could be replaced.
     hard_timeout: bool = sys.platform != "win32"
@@ -37,6 +38,8 @@ class WorkerOptions:
     def __post_init__(self) -> None:
         if self.concurrency is not None:
             checked_concurrency(self.concurrency)
+        if self.slots is not None:
+            checked_concurrency(self.slots, "slots")
         if type(self.prefetch) is not int or self.prefetch < 0:
             raise invalid("use option prefetch", "it is not a whole number of 0 or more")
         grace_seconds_of(self.grace)

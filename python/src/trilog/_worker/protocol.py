@@ -40,9 +40,11 @@ class Plan:
     concurrency: int
     has_hooks: bool
     has_on_dead: bool = False
+    #: For shared slots, the position of the first queue that has them, and their size.
+    slots: tuple[int, int] | None = None
 
     @classmethod
-    def of(cls, queue: Definition, concurrency: int) -> Plan:
+    def of(cls, queue: Definition, concurrency: int, slots: tuple[int, int] | None) -> Plan:
         """The supervisor must not import the application, not even for an enum's member."""
         connection = dataclasses.replace(
             redirected(queue.connection), timeout=_SETUP_TIMEOUT, is_patient=True
@@ -54,7 +56,7 @@ class Plan:
         name, partitions, settings, event, start = json.loads(dumps(declared, "start the worker"))
         bare = Definition(connection, name, None, None, partitions, settings)
         bare.event, bare.start, bare.version = event, start, queue.version
-        return cls(bare, concurrency, bool(queue.hooks), "on_dead" in queue.hooks)
+        return cls(bare, concurrency, bool(queue.hooks), "on_dead" in queue.hooks, slots)
 
 
 class HardLimit(TypedDict):
@@ -77,6 +79,11 @@ FromHandlers = (
     # A run gives up its slot, or needs one again.
     | tuple[Literal["vacate"], int, str]
     | tuple[Literal["regain"], int, str]
+    # The queue waits for a shared slot without a job, or now has one for its next job.
+    | tuple[Literal["await_turn"], int]
+    | tuple[Literal["turn"], int]
+    # The size of the queue's shared slots.
+    | tuple[Literal["resize"], int, int]
     # It names its job by the address, because the job may have ended.
     | tuple[Literal["line"], int, str, Line]
     # The route of the outcome, its fields, and the seconds for which the job has run.
@@ -99,6 +106,8 @@ FromSupervisor = (
     tuple[Literal["jobs"], int, list[Fields], Terms]
     # Jobs that have died without a process that could call `on_dead`.
     | tuple[Literal["deaths"], int, list[Fields], Terms]
+    # Whether the poll for a turn has found jobs. They precede this message.
+    | tuple[Literal["turn"], int, bool]
     # The names of the jobs whose leases could not be renewed.
     | tuple[Literal["lost"], int, set[str]]
     # The names of the cancelled jobs, whose leases last until their handlers have ended.

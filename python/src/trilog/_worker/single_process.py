@@ -23,6 +23,7 @@ def load_worker(loader: str, arguments: Sequence[str], options: WorkerOptions) -
     worker = Worker(
         *queues,
         concurrency=options.concurrency,
+        slots=options.slots,
         prefetch=options.prefetch,
         grace=options.grace,
         name=options.name,

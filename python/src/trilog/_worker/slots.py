@@ -2,12 +2,12 @@
 
 from collections.abc import Callable
 
+from .._shared_slots import Wake
+
 #: Each run without a slot keeps its job's record in memory.
 MAX_TASKS_WITHOUT_SLOT = 1_000
 #: A blocking one also keeps its thread, and perhaps that thread's connection to a database.
 MAX_THREADS_WITHOUT_SLOT = 100
-
-Wake = Callable[[], object]
 
 
 class Slots:
@@ -23,6 +23,10 @@ class Slots:
     def has_room(self) -> bool:
         """A run that is waiting for a slot goes before any new job."""
         return len(self._occupied) + len(self._regaining) < self._concurrency
+
+    @property
+    def may_regain(self) -> bool:
+        return bool(self._regaining) and len(self._occupied) < self._concurrency
 
     def is_vacated(self, name: str) -> bool:
         return name in self._vacated
@@ -49,11 +53,13 @@ class Slots:
         self._vacated.discard(name)
         self._regaining.pop(name, None)
 
-    def hand_over(self) -> list[Wake]:
+    def hand_over(self, take_shared: Callable[[str], bool] | None) -> list[Wake]:
         """Gives the free slots to the runs that have asked, and returns what wakes those."""
         wakes = []
-        while self._regaining and len(self._occupied) < self._concurrency:
+        while self.may_regain:
             name = next(iter(self._regaining))
+            if take_shared is not None and not take_shared(name):
+                break
             wakes.append(self._regaining.pop(name))
             self._vacated.discard(name)
             self._occupied.add(name)

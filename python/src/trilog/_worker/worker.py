@@ -16,6 +16,7 @@ from .._errors import TrilogError, invalid
 from .._event import BaseEvent, runnable_queues
 from .._options import Duration, seconds_of
 from .._queue import BaseQueue
+from .._shared_slots import SharedSlots
 from . import joins
 from .channel import Channel
 from .host import Host
@@ -46,6 +47,9 @@ class Worker:
     seconds, or to 25 in Kubernetes. `name` appears in stored errors, and defaults to the host's
     name and the process id. An event stands for those of its subscriptions that have a handler.
 
+    `slots` is one limit for all queues, as a number or from `client.slots`. It replaces the slots
+    of each handler.
+
     With `abort_when_cut_off`, a job is aborted once its lease runs out without a renewal. That also
     happens during an outage of the whole cluster, and can cost the job an attempt.
     """
@@ -58,7 +62,9 @@ class Worker:
         grace: Duration | None = None,
         name: str | None = None,
         abort_when_cut_off: bool = False,
+        slots: int | SharedSlots | None = None,
     ) -> None:
+        shared = slots if isinstance(slots, SharedSlots | None) else SharedSlots(slots)
         self._options = WorkerOptions(
             concurrency,
             prefetch,
@@ -68,7 +74,7 @@ class Worker:
             hard_timeout=False,
         )
         chosen = dict.fromkeys(queue for given in queues for queue in runnable_queues(given))
-        self._host = Host([queue._definition for queue in chosen], self._options)
+        self._host = Host([queue._definition for queue in chosen], self._options, shared)
         self._has_run = False
         self._on_stop: Callable[[], object] = lambda: None
         #: Is set once all queues exist and have their settings, so that the worker receives jobs.
