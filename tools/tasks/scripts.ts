@@ -124,6 +124,16 @@ export const BENCHMARKS: Scripts = {
     description: "measure fair queues with 10,000 keys and a million jobs (--only latency," +
       "throughput,scaling,earlier)",
   },
+  "schedules": {
+    script: "tools/bench/schedules.ts",
+    needsBinary: true,
+    description: "measure 10,000 schedules that are due in one second, in 256 MiB (--queues N)",
+  },
+  "slots": {
+    script: "tools/bench/slots.ts",
+    needsBinary: true,
+    description: "measure a worker whose 22 queues share four slots (--only turns,cpu --python)",
+  },
   "job-memory": {
     script: "tools/bench/job_memory.ts",
     needsBinary: true,

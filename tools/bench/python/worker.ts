@@ -7,6 +7,7 @@ import type { Harness, RunningProcess } from "../../harness/harness.ts";
 
 export interface Setting {
   readonly server: RunningProcess;
+  readonly address: string;
   readonly client: Client;
   /** Starts the worker command, whose modules are in this folder. */
   startWorker(...words: string[]): RunningProcess;
@@ -23,5 +24,10 @@ export async function startSetting(harness: Harness): Promise<Setting> {
     ...["env", `PYTHONPATH=${import.meta.dirname}:${join(PACKAGE, "src")}`],
     ...[`TRILOG_BOOTSTRAP=${address}`, await pythonWithTools(), "-B", "-m", "trilog", "worker"],
   ];
-  return { server, client, startWorker: (...words) => harness.startCommand(...command, ...words) };
+  return {
+    server,
+    address,
+    client,
+    startWorker: (...words) => harness.startCommand(...command, ...words),
+  };
 }
