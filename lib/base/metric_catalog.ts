@@ -512,7 +512,7 @@ const JOB_METRICS = {
     "needed_version",
   ),
   trilog_jobs_await_cancelled: gauge(
-    "Jobs that wait for a cancelled job with their id to finish its running steps. The address is that of one such cancelled job.",
+    "Jobs that wait for a cancelled job with their id to end. The address is that of one such cancelled job.",
     "group",
     "address",
   ),

@@ -114,7 +114,7 @@ export const cancelFlags = {
   ...idOutcomeFlags,
   force: {
     type: "boolean",
-    help: "cancel running jobs with a version at once, without storing their running steps",
+    help: "end the jobs and their children at once, without waiting for their handlers",
   },
   ...changeFlags,
 } as const;

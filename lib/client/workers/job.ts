@@ -586,7 +586,11 @@ export class Job {
     const { delayMs = null } = options;
     const error = options.error == null ? null : reportedErrorOf(options.error);
     if (this.reported !== null) return this.reported;
-    if (this.isCancelled && outcome !== "release") return this.end("release", {});
+    if (this.isCancelled && outcome !== "release") {
+      const released = this.end("release", {});
+      this.observer?.onError(cause, this);
+      return released;
+    }
     if (outcome === "retry" && !(cause instanceof MismatchError) && this.isForgiven(cause)) {
       return this.end("release", { delayMs });
     }

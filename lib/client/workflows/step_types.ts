@@ -278,7 +278,7 @@ export interface JobLifetime {
   readonly state: unknown;
   /** Whether the dead job has sent its clean-up messages, so that it cannot be retried. */
   readonly isCleanedUp: boolean;
-  /** Whether the job is cancelled once its running steps are stored. */
+  /** Whether the job is cancelled once its handler and its children have ended. */
   readonly isCancelling: boolean;
   /** Why the last worker could not continue the job. Unless the job is held, it has lost an attempt. */
   readonly mismatch: { readonly reason: string; readonly isHeld: boolean } | null;

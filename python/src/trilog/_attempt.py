@@ -219,12 +219,14 @@ class Attempt:
         self.interrupt(now)
         return True
 
-    def cancel(self, now: float) -> None:
-        """A running step is stored first, so its handler is told at a later renewal."""
+    def cancel(self, now: float) -> bool:
+        """Returns whether it has told the handler to stop. A running step is stored first."""
         self.is_cancelling = True
-        if self.end_reason is None and not self.unstored_steps and not self.is_waiting:
-            self.is_cancelled = True
-            self.interrupt(now)
+        if self.end_reason or self.unstored_steps or self.is_waiting or self.is_cancelled:
+            return False
+        self.is_cancelled = True
+        self.interrupt(now)
+        return True
 
     @property
     def may_succeed_late(self) -> bool:

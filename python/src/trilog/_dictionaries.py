@@ -361,7 +361,7 @@ class LifetimeDict(TypedDict):
     state: Any
     #: Whether the dead job has sent its clean-up messages, so that it cannot be retried.
     cleaned_up: bool
-    #: Whether the job is cancelled once its running steps are stored.
+    #: Whether the job is cancelled once its handler and its children have ended.
     cancelling: bool
     #: Why the last worker could not continue the job, or None.
     mismatch: MismatchDict | None

@@ -44,7 +44,7 @@ Deno.test("a cancellation that finds a finished job frees its id only on request
     assertEquals(await isInUse("payout"), false);
   }));
 
-Deno.test("every way to choose jobs can keep or free the id, and only an id frees it by default", () =>
+Deno.test("every way to choose jobs can keep or free the id, and frees it by default", () =>
   scenario(async ({ jobs, enqueue, isInUse }) => {
     for (const by of ["id", "address", "filter"]) {
       for (const freeId of [undefined, true, false]) {
@@ -52,7 +52,7 @@ Deno.test("every way to choose jobs can keep or free the id, and only an id free
         const { address } = await enqueue(id);
         const selection = { id: { id }, address, filter: { state: "delayed" } }[by];
         assertEquals(await jobs.cancel(selection, { freeId }), 1);
-        assertEquals(await isInUse(id), !(freeId ?? by === "id"), id);
+        assertEquals(await isInUse(id), freeId === false, id);
         await jobs.cancel({ topic: "mail" });
       }
     }
@@ -119,4 +119,19 @@ Deno.test("a filter for an error reports the jobs whose errors were evicted, or 
     ]);
     assertEquals(await jobs.retry({ error: "timeout" }, { includeMissingErrors: true }), 3);
     assertEquals((await jobs.counts()).dead, 1);
+  }));
+
+Deno.test("a cancellation frees the ids of the jobs whose errors were evicted", () =>
+  scenario(async ({ client, jobs, enqueue, isInUse }) => {
+    const fail = async (id) => {
+      await enqueue(id, 0);
+      const worker = client.work("mail", { group: "senders" });
+      await (await worker.next()).reject({ error: id });
+      await worker.stop();
+    };
+    await fail("evicted");
+    await fillFailureLog(client, jobs);
+    await fail("declined");
+    assertEquals(await jobs.cancel({ error: "timeout" }, { includeMissingErrors: true }), 1);
+    assertEquals([await isInUse("evicted"), await isInUse("declined")], [false, true]);
   }));

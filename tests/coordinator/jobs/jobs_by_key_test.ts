@@ -84,14 +84,14 @@ Deno.test("a key combines with a state, an error and the freeing of ids", async 
   assertEquals(await world.settle(mail.retry({ key: "a" })), 2);
   assertEquals(await listed({ state: "dead" }), ["b timeout dead"]);
   const warnings: string[] = [];
-  const options = { freeId: true, onWarning: (warning: string) => warnings.push(warning) };
+  const options = { force: true, onWarning: (warning: string) => warnings.push(warning) };
   assertEquals(await world.settle(mail.cancel({ key: "a" }, options)), 3);
   assertEquals(warnings, [
     "1 running job with this key was not cancelled, because the queue is ordered. Wait until " +
     "the attempt has ended, and cancel again if the job is to be retried",
   ]);
   world.client.warn = options.onWarning;
-  assertEquals(await world.settle(mail.cancel({ key: "a" })), 0);
+  assertEquals(await world.settle(mail.cancel({ key: "a" }, { force: true })), 0);
   assertEquals(warnings, [warnings[0], warnings[0]]);
   assertEquals(
     (await world.settle(mail.add("again", { key: "a", id: "a waits" }))).duplicate,
@@ -145,7 +145,10 @@ Deno.test("the HTTP API lists keys, and lists and cancels by key", () =>
       await world.refusal(cancel, { key: null, state: "ready" }),
       "400 invalid_argument",
     );
-    assertEquals([await world.ok(cancel, { key: "a" }), await listed("")], [{ count: 2 }, ["1"]]);
+    assertEquals([await world.ok(cancel, { key: "a" }), await listed("")], [{
+      count: 2,
+      freed_ids: 2,
+    }, ["1"]]);
   }));
 
 Deno.test("a cancellation includes the jobs of a recreated topic and of an added partition", async () => {

@@ -71,6 +71,7 @@ Deno.test("a retried request is answered with the current lease length", async (
     storesLargeValues: false,
     hasUnseenDeaths: false,
     guardsLibraryEntries: false,
+    cancelling: null,
   });
 });
 

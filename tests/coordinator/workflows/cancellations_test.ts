@@ -12,14 +12,13 @@ const aborted = ({ signal }) => new Promise((end) => signal.addEventListener("ab
 for (const [name, settings] of [["a queue", {}], ["an ordered queue", { ordered: true }]]) {
   Deno.test(`in ${name}, a handler is aborted, and its replacement waits for its end`, () =>
     releaseScenario(async ({ orders, deploy, effects, wait, reaches }) => {
-      const onError = (error) => effects.push(error.message);
       await deploy(1, async (job) => {
         if (job.data === "new") return void effects.push("new");
         await aborted(job);
         await wait(20_000);
         effects.push("old");
         throw job.signal.reason;
-      }, { concurrency: 2, onError });
+      }, { concurrency: 2 });
       const old = await orders.add("old", { id: "page", key: "k" });
       await reaches(old, "running");
       assertEquals(await orders.cancel(old.address), 1);

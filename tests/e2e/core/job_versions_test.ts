@@ -41,7 +41,7 @@ processes.test("the commands show versions and obstacles, and say what they leav
   const retried = await api.sendWithRetries("POST /groups/orders/jobs/retry", { state: "dead" });
   assertEquals([retried.count, retried.cleaned_up], [0, 1]);
 
-  assertMatch(await text("job cancel orders orders/0/2"), /^marked 1 running job as cancelling/);
+  assertMatch(await text("job cancel orders orders/0/2"), /^marked 1 job as cancelling/);
   assertMatch(await text("job show orders orders/0/2"), /^cancel +pending/m);
   assertEquals(await text("job cancel orders orders/0/2 --force"), "cancelled 1 job\n");
 

@@ -114,6 +114,7 @@ Deno.test("jobs are listed, retried and cancelled by address, id and filter", ()
     assertEquals(await listed(world), ["a ready", "c dead"]);
     assertEquals(await world.ok(`POST ${GROUP}/jobs/cancel`, { address: "mail/0/2" }), {
       count: 1,
+      freed_ids: 1,
     });
   }));
 

@@ -58,7 +58,7 @@ skippedIf(path === null).test(
     await page.waitForSelector(".job.running .job-lifetime");
     await page.click(".job button:text-is('Cancel')");
     await page.click(CONFIRM);
-    await page.waitForSelector(".notice:has-text('once its running steps are stored')");
+    await page.waitForSelector(".notice:has-text('once its handler and its children have ended')");
     await page.waitForSelector(".job-lifetime:has-text('Cancelling')");
     assertEquals(errors, []);
     await page.click(".job button:text-is('Cancel')");

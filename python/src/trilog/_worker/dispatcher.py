@@ -323,10 +323,10 @@ class Dispatcher:
         for attempt in attempts:
             if attempt.name not in names:
                 continue
-            if attempt.started_at:
-                attempt.cancel(monotonic())
-            else:
+            if not attempt.started_at:
                 attempt.abort("release", AT_ONCE, ended_error(), monotonic())
+            elif attempt.cancel(monotonic()):
+                _log_interruption(attempt, "it was cancelled")
 
     def supervise(self) -> None:
         """Applies the limits on time, and sets the alarm for the next."""

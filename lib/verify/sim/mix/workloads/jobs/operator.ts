@@ -55,7 +55,7 @@ export class JobOperator {
   /** Retries or cancels jobs, and resolves with a call whose value is their number. */
   act(verb: "retry" | "cancel", selection: Selection, via: Via, session = this.session) {
     const { commands, settings: { group, topic } } = this.ledger;
-    const { freeId, ...named } = selection;
+    const { freeId = verb === "cancel" ? false : undefined, ...named } = selection;
     const target = Object.keys(named).length > 0 ? named : { topic };
     const needs = [["consume", topic]] as const;
     const description = { kind: `${verb}_job`, subject: group, via, needs, details: { ...target } };

@@ -47,6 +47,8 @@ interface Purchase {
   isDone?: boolean;
 }
 
+const KEEPING_ID = { freeId: false };
+
 export class RunningRepairs implements RunningWorkload {
   /** The input of a job is its index in this list. */
   private readonly purchases: Purchase[] = [];
@@ -148,12 +150,12 @@ export class RunningRepairs implements RunningWorkload {
       });
       this.world.operations.add("retired_jobs", retired);
       for (const address of stillDead.flatMap(({ addresses }) => addresses)) {
-        await queue.cancel(address);
+        await queue.cancel(address, KEEPING_ID);
       }
       for (const { reason, addresses } of leftOut) {
         for (const address of reason === "no_input" ? addresses : []) {
           if (isDeletedByRetention(this.world, { address, addedMs: 0 })) {
-            await queue.cancel(address);
+            await queue.cancel(address, KEEPING_ID);
           }
         }
       }
@@ -230,7 +232,7 @@ export class RunningRepairs implements RunningWorkload {
       await this.repair(world.operator);
       if (this.isProbing || !this.world.judge.accepts(this.excuse)) continue;
       for (const state of ["suspended", "dead"] as const) {
-        await this.queueOf(world.operator, PURCHASES).cancel({ state }).catch(
+        await this.queueOf(world.operator, PURCHASES).cancel({ state }, KEEPING_ID).catch(
           ignoreBecause("faults make requests fail"),
         );
       }
