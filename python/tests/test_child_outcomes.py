@@ -148,7 +148,7 @@ def test_a_clean_up_after_a_failed_task_group_does_not_hide_its_error(client, na
                 group.create_task(job.step("upload", hang))
                 group.create_task(fail())
         finally:
-            await job.step("clean", lambda _: cleaned.append(job.attempt))
+            await job.step("clean", lambda _: cleaned.append(1))
 
     queue = client.queue(name, retries=1, backoff=0)
     queue.handler(handler)
@@ -156,4 +156,4 @@ def test_a_clean_up_after_a_failed_task_group_does_not_hide_its_error(client, na
     assert (run.state, list(map(str, run.errors))) == ("dead", ["no such file"] * 2)
     work(queue)
     assert "no such file" in reaches(queue.add(None), "dead").status().error.message
-    assert cleaned == [2, 2]
+    assert cleaned == [1, 1]

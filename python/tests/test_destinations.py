@@ -50,10 +50,12 @@ def test_nothing_is_stored_with_an_invalid_input_or_destination(send):
         assert (ended.steps, ended.messages, error.code) == ({}, [], "invalid_argument")
 
 
-def test_a_name_warns_once_about_text_that_a_declared_queue_cannot_read(caplog):
-    letters, bills = OFFLINE.queue("letters"), OFFLINE.queue("bills")
-    for send in WAYS:
-        for topic, text in (("stream", "ann"), (letters.name, "ann"), (bills.name, '"ann"')):
-            run(send, topic, text)
-    [warning] = caplog.messages
-    assert "queue letters a message that is not JSON" in warning
+@pytest.mark.parametrize("send", WAYS)
+def test_text_that_a_declared_queue_cannot_read_is_refused(send):
+    letters = OFFLINE.queue("letters")
+    assert [run(send, "stream", "ann").state, run(send, letters.name, '"ann"').state] == [
+        "done"
+    ] * 2
+    refused = run(send, letters.name, "ann")
+    assert (refused.state, refused.messages) == ("dead", [])
+    assert "queue letters: its value is not JSON" in str(refused.errors[0])

@@ -113,7 +113,7 @@ def test_children_have_the_limits_of_a_server(trilog_run):
             job.step(str(at), lambda _: "x" * 60_000)
         return [(one.omitted, len(one.result or "")) for one in outcomes]
 
-    assert trilog_run(parent, [10, 1, 2]).result == [[False, 50_000]] * 8 + [[True, 0]] * 2
+    assert trilog_run(parent, [10, 1, 2]).result == [[False, 50_000]] * 10
     assert trilog_run(parent, [10, 1, 3]).state == "done"
     for data, reason in [
         ([1_001, 1, 0], "children of 'all': the limit is 1,000"),
@@ -281,12 +281,10 @@ def test_received_signals_count_towards_the_record(count, size):
     assert re.search(r"received signals, .* 524,288 bytes .* job\.restart", str(ended.errors[0]))
 
 
-def test_omitted_outcomes_cause_one_warning(caplog):
+def test_a_parent_gets_every_result_in_many_calls_for_children():
     agent, tool = client.workflow("agent", version=1), client.workflow("tool", version=1)
     tool.handler(lambda _: "x" * 50_000)
     agent.handler(
-        lambda job: [job.children(f"turn {at}", [tool.child(1)])[0].omitted for at in range(10)]
+        lambda job: [job.children(f"turn {at}", [tool.child(1)])[0].result[0] for at in range(10)]
     )
-    assert run_job(agent, None).result == [False] * 8 + [True] * 2
-    [warning] = caplog.messages
-    assert "without their results or errors in 'turn 8'" in warning
+    assert run_job(agent, None).result == ["x"] * 10

@@ -26,7 +26,8 @@ Deno.test("explain names a parent that waits for a repair, and no parent that wa
   const [agents, tools] = ["agents", "tools"].map((name) => client.workflow(name, { version: 1 }));
   const workers = [
     agents.process(async (job) => {
-      await job.children("call", [tools.child(job.data)]);
+      const [call] = await job.children("call", [tools.child(job.data)]);
+      job.log(call.state);
       await job.waitFor("approved");
     }),
     tools.process((job) => {

@@ -71,10 +71,10 @@ export class Handlers {
     await this.step(job, "charge");
     const approval = await job.waitFor(APPROVAL);
     const outcomes = await job.children("parts", partsOf(job.data).map((one) => parts.child(one)));
+    const endings = outcomes.map(({ state, result }) => state === "done" ? result : state);
     await job.sleep("pause", SLEEP_MS);
     await this.step(job, "ship");
     this.sendLast(job);
-    const endings = outcomes.map(({ state, result }) => state === "done" ? result : state);
     return `${approval!.value} approved, parts ${endings}`;
   }
 

@@ -49,7 +49,7 @@ Deno.test("a nested failure reaches the root, and only a new name creates a dead
     const root = await queue.add("root");
     await failure(root.result({ timeoutMs: 2_000 }), "deadline_exceeded");
     isBroken = false;
-    assertEquals(await queue.retry({ state: "dead" }), 2);
+    assertEquals(await queue.retry({ state: "dead" }, { skipReported: false }), 2);
     await root.signal("repaired");
     assertEquals(await root.result(), [["dead", "the leaf broke"], ["done", null]]);
     await worker.stop();

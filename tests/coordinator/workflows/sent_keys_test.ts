@@ -33,7 +33,9 @@ async function keysOfSentJobs(world: World, order: readonly string[]) {
       for (const name of ["first", "second"]) {
         await job.step(name, ({ send }) => send("imported", { kind: "equal" }));
       }
-      for (const kind of order) job.send("imported", { kind }, { id: kind, delayMs: 10 });
+      for (const kind of order) {
+        job.send("imported", { kind }, { id: `${kind} ${job.address}`, delayMs: 10 });
+      }
       job.send("imported", { kind: "equal" });
       job.send("imported", { kind: "equal" });
     }),

@@ -162,7 +162,7 @@ Deno.test("mistakes in a handler fail its attempt with an error that names them"
         Promise.race([job.step("a", () => 1), job.sleep("limit", 1e6)]),
       "begin wait: the first argument must be a name": (job) => job.sleep(100),
       "must be a queue, an event or the name": (job) => job.send({ name: "plain" }, 1),
-      'Cannot encode the value of step "a"': (job) => job.step("a", () => 1n),
+      'the value of step "a"': (job) => job.step("a", () => new Set([1])),
       "retention time of queue q": (job) => job.sleep("a", DAY_MS),
       "queue plain does not have steps": (job) => job.children("a", [plain.child(1)]),
       "Cannot send the messages": (job) => job.send("missing", 1),

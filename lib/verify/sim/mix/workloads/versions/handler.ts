@@ -22,7 +22,11 @@ export class RenewalHandler {
   async handle(job: Job): Promise<void> {
     const { ledger, release: { version, session, queue } } = this;
     const { order, round, isParent } = job.data;
-    if (isParent) return void await job.children("renewal", [queue.child({ order, round })]);
+    if (isParent) {
+      const [renewal] = await job.children("renewal", [queue.child({ order, round })]);
+      // The audit judges the child, so its parent is done however that has ended.
+      return void renewal.state;
+    }
     const life = ledger.lifeOf(ledger.orders[order], job.address);
     const given = { life, round, session, workerVersion: version, jobVersion: job.version };
     const run = ledger.beginRun(given, job.restarts, job.idempotencyKey);
