@@ -80,7 +80,10 @@ async function serverWithResults(harness: Harness) {
   for (const [at, result] of results.entries()) {
     await images.report("done", { job: jobs[at], result });
   }
-  await api.sendWithRetries("POST /groups/images/jobs/cancel", { address: "images/0/3" });
+  await api.sendWithRetries("POST /groups/images/jobs/cancel", {
+    address: "images/0/3",
+    force: true,
+  });
   const progress = [{ percent: 40, step: "resize" }, 75, HOSTILE, { page: "y".repeat(1_000) }];
   await images.report("renew", {
     jobs: progress.map((progress, at) => ({ job: jobs[4 + at], progress })),
