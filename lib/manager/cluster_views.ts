@@ -102,14 +102,19 @@ export class ClusterViews {
     return { metadata, changedTopics, date: this.date() };
   }
 
-  /** The trusted time shows a jump forward, and the log's time a jump back. */
+  /**
+   * The trusted time precedes a jump forward, and the log's time a jump back. After all machines were
+   * suspended, the own clock is ahead of the median until the peers have sent new readings.
+   */
   private date(): ClusterDate | null {
     const { replica } = this.options.node;
     if (replica === null || replica.time.awaitsConfirmation) return null;
-    const wallMs = Math.floor(replica.time.wallMs());
-    const withoutJumpsMs = [replica.time.trustedMs(), replica.logTimeMs()].map(Math.floor)
-      .filter((timeMs) => Math.abs(timeMs - wallMs) > MAX_STEP_MS);
-    return { wallMs, withoutJumpsMs };
+    const [wallMs, own] = [Math.floor(replica.time.wallMs()), replica.time.reading()];
+    const differs = (leftMs: number, rightMs: number) => Math.abs(leftMs - rightMs) > MAX_STEP_MS;
+    const timesMs: number[] = [replica.time.trustedMs(), replica.logTimeMs()];
+    if (differs(own.wallMs, own.nowMs)) timesMs.push(own.wallMs);
+    const otherTimesMs = timesMs.filter((timeMs) => differs(timeMs, wallMs)).map(Math.floor);
+    return { wallMs, otherTimesMs };
   }
 
   /** The only manager of a cluster has every version that was ever issued, unless its data is older. */

@@ -78,9 +78,13 @@ Deno.test("jobs run on time directly after the sender's clock was set", async ()
 
 Deno.test("a client keeps its own time if that is nearly right, or if the servers have jumped", () => {
   const nowMs = 100 * HOUR_MS;
-  const timeAfter = (wallMs: number, withoutJumpsMs: number[] = []) => {
-    const clock = new ClusterClock({ wallMs: () => nowMs, monotonicMs: () => 5_000 });
-    clock.compare({ wallMs, withoutJumpsMs }, 3_000);
+  const timeAfter = (wallMs: number, otherTimesMs: number[] = []) => {
+    let elapsedMs = -2_000;
+    const own = { wallMs: () => nowMs + elapsedMs, monotonicMs: () => 5_000 + elapsedMs };
+    const clock = new ClusterClock(own);
+    const compare = clock.beginComparison();
+    elapsedMs = 0;
+    compare({ wallMs, otherTimesMs });
     return clock.wallMs();
   };
   // The response may be two seconds old.

@@ -9,7 +9,7 @@ import type { ClusterDate } from "../../protocol/metadata.ts";
 
 /** A smaller error is left alone, so that a good clock gains no jitter from the network. */
 export const TOLERATED_ERROR_MS = 1_000;
-/** The times from before a jump are slewed, so they drift away from a correct clock. */
+/** The times from before a jump are slewed, so they drift this far from a correct clock. */
 const JUMP_TOLERANCE_MS = 60_000;
 
 export class ClusterClock implements Clock {
@@ -35,10 +35,17 @@ export class ClusterClock implements Clock {
     if (own.bulkTurn) this.bulkTurn = () => own.bulkTurn!();
   }
 
-  /** A corrected time follows the monotonic clock, because the wrong clock may be set at any moment. */
+  /**
+   * A corrected time follows the monotonic clock, because the wrong clock may be set at any moment.
+   * If a nearly right clock jumps, the machine has more probably been suspended.
+   */
   wallMs(): number {
     const { own, originMs } = this;
-    return originMs === null ? own.wallMs() : Math.floor(originMs + own.monotonicMs());
+    if (originMs === null) return own.wallMs();
+    const wasNearlyRight = Math.abs(originMs - this.comparedOriginMs!) <= JUMP_TOLERANCE_MS;
+    return wasNearlyRight && this.hasJumped
+      ? own.wallMs()
+      : Math.floor(originMs + own.monotonicMs());
   }
 
   /** Whether the machine's clock was set, or the machine was suspended, since the last comparison. */
@@ -47,11 +54,18 @@ export class ClusterClock implements Clock {
       Math.abs(this.ownOriginMs - this.comparedOriginMs) > TOLERATED_ERROR_MS;
   }
 
-  /**
-   * Takes the response to a request that was sent at the monotonic time `sentMs`. The manager has read
-   * its clock at some moment since then, so a slow response leaves a range of possible times.
-   */
-  compare(date: ClusterDate | null, sentMs: number): void {
+  /** Call it before a request, and pass the response's date to the function that it returns. */
+  beginComparison(): (date: ClusterDate | null) => void {
+    const [sentMs, originMs] = [this.own.monotonicMs(), this.ownOriginMs];
+    return (date) => {
+      // A response from before a suspension is older than the monotonic clock shows.
+      if (Math.abs(this.ownOriginMs - originMs) <= TOLERATED_ERROR_MS) this.compare(date, sentMs);
+    };
+  }
+
+  /** The manager has read its clock at some moment since `sentMs`, which leaves a range of times. */
+  private compare(date: ClusterDate | null, sentMs: number): void {
+    if (this.hasJumped) this.originMs = null;
     const ownOriginMs = this.comparedOriginMs = this.ownOriginMs;
     if (date === null) return;
     const receivedMs = this.own.monotonicMs();
@@ -59,7 +73,7 @@ export class ClusterClock implements Clock {
       Math.min(Math.max(originMs, timeMs - receivedMs), timeMs - sentMs);
     const errorFrom = (timeMs: number) => Math.abs(ownOriginMs - nearest(ownOriginMs, timeMs));
     const isRight = errorFrom(date.wallMs) <= TOLERATED_ERROR_MS ||
-      date.withoutJumpsMs.some((timeMs) => errorFrom(timeMs) <= JUMP_TOLERANCE_MS);
+      date.otherTimesMs.some((timeMs) => errorFrom(timeMs) <= JUMP_TOLERANCE_MS);
     // The first estimate is the earliest, because a request usually waits before it is answered.
     this.originMs = isRight ? null : nearest(this.originMs ?? -Infinity, date.wallMs);
   }

@@ -122,7 +122,7 @@ export class MetadataCache {
   async recentTopic(name: string, deadlineMs: number): Promise<TopicMetadata> {
     const topic = await this.topic(name, deadlineMs);
     const { hasJumped } = this.clock;
-    if (hasJumped) this.requestRefresh();
+    if (hasJumped) this.keepRecent();
     const isRecent = !hasJumped && this.isRecentFor(this.clock.monotonicMs());
     if (isRecent || this.hasLastRefreshFailed || this.updating === null) return topic;
     await this.updating.catch(ignoreBecause("the cached metadata is used"));
@@ -292,9 +292,9 @@ export class MetadataCache {
     request: MetadataUpdateRequest,
     deadlineMs: number,
   ): Promise<MetadataUpdate> {
-    const sentMs = this.clock.monotonicMs();
+    const compare = this.clock.beginComparison();
     const update = await this.managers.request(metadataUpdateMethod, request, deadlineMs);
-    this.clock.compare(update.date, sentMs);
+    compare(update.date);
     return update;
   }
 

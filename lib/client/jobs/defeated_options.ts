@@ -22,7 +22,8 @@ export function requireEffectiveOptions(
   { ordered, debounce }: DefeatingSettings,
   options: JobOptions | undefined,
 ): void {
-  if (ordered && (options?.priority === "high" || options?.priority === "low")) {
+  // A debounced queue is also ordered.
+  if ((ordered || debounce) && (options?.priority === "high" || options?.priority === "low")) {
     const reason =
       `queue ${queue} is ordered, so it has no priorities. Remove the option, or use ` +
       "another queue for urgent jobs";

@@ -45,6 +45,8 @@ Deno.test("enqueue: options become headers, and ids are found, freed and purged"
     world.settle(client.enqueue("mail", { n: 1 }, options));
   const find = (id: string) => world.settle(findJobId(client, "mail", id));
   const headers = { trace: "t", "trilog-not-before": "1" };
+  // The client learns the cluster's time with the metadata.
+  await world.settle(client.topic("mail"));
   const dueAtMs = client.clock.wallMs() + 60_000;
   const options = { id: "w", key: "ann", headers, delayMs: 60_000, expiresInMs: 5 };
   const { address, duplicate } = await enqueue({ ...options, priority: "high" });

@@ -3,6 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { sleep } from "../../../lib/base/time/clock.ts";
 import { WorkTable } from "../../../lib/coordinator/jobs/table/work_table.ts";
+import { Clocks } from "../../../lib/verify/sim/mix/clocks.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
 
 Deno.test("a dead job that is retried after its expiry runs, with all its retries", async () => {
@@ -34,9 +35,9 @@ Deno.test("a snapshot and a backup keep the mark of a retried job", () => {
 
 Deno.test("a prefetched job does not start after its expiry", async () => {
   const cluster = await VirtualCluster.start(1, { brokers: 1, managers: 1 });
-  const { client, client: { clock } } = cluster.program;
-  // With an error this large, the client takes the server's time, so that both agree exactly.
-  cluster.program.clock.wallMs = () => cluster.nowMs;
+  new Clocks(cluster.deployment).synchronize();
+  await cluster.run(120_000);
+  const { client, clock } = cluster.program;
   const queue = client.queue("codes");
   const ran = [];
   let expiresAtMs = 0;
