@@ -54,12 +54,16 @@ export async function searchJobs(
   client: SearchAccess,
   group: string | null,
   options: JobSearchOptions,
+  isRepeated = false,
 ): Promise<SearchedJobs> {
   const { filter, after, limit } = searchQueryOf(options);
   const scope: SearchScope = { client, group, filter, omissions: [] };
   const sources = after === null ? await firstSources(scope) : decodeCursor(group, filter, after);
   const merge = new SourceMerge(scope, sources, limit);
   await Promise.all([merge.run(), after === null && noteLaterDeaths(scope, sources)]);
+  if (after === null && scope.mayHaveMissedCopy && !isRepeated) {
+    return await searchJobs(client, group, options, true);
+  }
   const { jobs, remaining } = merge;
   const omissions = [...new Map(scope.omissions.map((one) => [one.message, one])).values()];
   if (remaining.length === 0) return { jobs, omissions, searchedBackToMs: null, next: null };

@@ -39,6 +39,8 @@ export interface SearchScope {
   readonly group: string | null;
   readonly filter: SearchFilter;
   readonly omissions: JobSearchOmission[];
+  /** Whether a result lacked errors, which may have moved to the history since the search began. */
+  mayHaveMissedCopy?: boolean;
 }
 
 /** The errors after which the rest of a search could not succeed either. */
