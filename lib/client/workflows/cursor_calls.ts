@@ -83,6 +83,7 @@ export class CursorCalls {
   saved(name: string): unknown {
     const { state } = this;
     const cursor = this.claim("read cursor", name);
+    if (this.outsideSteps.has(name)) state.sent.reach(name);
     state.scopes.noteRead(name);
     if (cursor === undefined) return undefined;
     state.host.job.ownLog.recordStoredCursor();

@@ -17,7 +17,7 @@ export class SentMessages {
     this.ahead = new Set(this.waits);
   }
 
-  /** Is called at the point of a replay at which an earlier run would have begun the wait. */
+  /** Is called at the point of a replay at which an earlier run began the wait, or read the cursor. */
   reach(wait: string): void {
     this.waive(wait);
     this.ahead.delete(wait);
@@ -35,6 +35,8 @@ export class SentMessages {
     if (!attempt.hasSent || !state.host.guardsLibraryEntries) return null;
     const list = attempt.take(0);
     attempt.drop();
+    // A cursor that the handler has read outside steps may make a replay skip this wait.
+    for (const cursor of attempt.reads?.keys() ?? []) this.waits.add(cursor);
     const save = state.saveOf(SENT_CURSOR, JSON.stringify([...this.waits.add(wait)]));
     return state.start(wait, { race: null }, async () => {
       try {

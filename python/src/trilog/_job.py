@@ -260,6 +260,8 @@ class Job(BaseJob[Input]):
             )
             with self._steps.checked():
                 raise invalid(f"use the timeout of step {name!r} in a blocking handler", reason)
+        if threading.get_ident() != self._handler_thread:
+            self._steps.branches.in_threads.add(name)
         if ended := self._steps.claim_step(name, run, retries):
             value = self._replayed(name, ended)
         elif self._steps.sets_failure_aside:

@@ -19,6 +19,8 @@ class BranchFailures:
     def __init__(self) -> None:
         self._races: dict[str, Callable[[], bool]] = {}
         self._raised: list[_Raised] = []
+        #: The steps that other threads than the handler's have called.
+        self.in_threads: set[str] = set()
 
     def watch(self, step: str) -> None:
         """Is called in the task of a step that runs in parallel with the handler."""
@@ -32,8 +34,15 @@ class BranchFailures:
 
     def is_excused(self, step: str) -> bool:
         """A handler that has caught one failure may leave its earlier calls unawaited."""
-        return self.has_lost(step) or any(
-            step in one.called and _unretrieved_error_of(one.task) is None for one in self._raised
+        # Nothing shows a race among threads, so each of several may be its loser.
+        may_have_lost = step in self.in_threads and len(self.in_threads) > 1
+        return (
+            may_have_lost
+            or self.has_lost(step)
+            or any(
+                step in one.called and _unretrieved_error_of(one.task) is None
+                for one in self._raised
+            )
         )
 
     def unretrieved(self) -> StepError | None:

@@ -16,7 +16,7 @@ class SentMessages:
         self._ahead = set(self.waits)
 
     def reach(self, wait: str) -> None:
-        """Is called at the point of a replay at which an earlier run would have begun the wait."""
+        """Is called in a replay where an earlier run began a wait or read a cursor."""
         self.waive(wait)
         self._ahead.discard(wait)
 
@@ -27,5 +27,6 @@ class SentMessages:
 
     def add(self, wait: str) -> list[str]:
         """Returns the new value of the cursor."""
-        self.waits = [*dict.fromkeys([*self.waits, wait])]
+        # A cursor that the handler has read outside steps may make a replay skip this wait.
+        self.waits = [*dict.fromkeys([*self.waits, *self._scope.reads, wait])]
         return self.waits

@@ -614,6 +614,8 @@ class Steps:
 
     def saved(self, name: str) -> Ended | None:
         cursor = self._claim_cursor("read cursor", name)
+        if name in self.cursors_outside_steps:
+            self.sent.reach(name)
         self.scopes.note_read(name)
         if cursor is not None:
             self._attempt.log.record_stored_cursor()
