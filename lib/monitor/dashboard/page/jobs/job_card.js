@@ -121,7 +121,8 @@ function ChildProgress({ timeline, address }) {
   const [total, dead] = [children.length, ended.length - done].map(formatInteger);
   return html`
     <div class="job-progress child-progress small">
-      <progress max=${children.length} value=${done} aria-label=${`Children of ${address}`}></progress>
+      <progress max=${children
+        .length} value=${done} aria-label=${`Children of ${address}`}></progress>
       <span>${`${formatInteger(done)} of ${total} children done, ${dead} dead`}</span>
     </div>
   `;
