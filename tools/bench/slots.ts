@@ -80,18 +80,27 @@ async function measureTurns(subject: Subject): Promise<void> {
   if (most > SLOTS) Deno.exitCode = 1;
 }
 
+/**
+ * A job costs less at a higher rate, because its requests are shared with others. Without slots,
+ * 22 jobs run at once instead of four, so the last load makes them longer to reach the same rate.
+ */
 async function measureCpu(subjects: Subject[], isPython: boolean, rounds: number): Promise<void> {
   const rows = [];
-  for (const [count, runMs] of [[isPython ? 500 : 1_500, 0], [100, 5]]) {
+  const loads = [
+    ["empty jobs", isPython ? 500 : 1_500, [0, 0]],
+    ["jobs of 5 ms, at each worker's own rate", 60, [5, 5]],
+    ["jobs of 5 ms, and longer ones at the same rate", 60, [5, 5 * QUEUES / SLOTS]],
+  ] as const;
+  for (const [title, count, runMs] of loads) {
     const micros = await measureInterleaved(rounds, subjects, async (subject) => {
       const pids = withChildren(subject.pid);
       const before = spentMicros(pids);
-      await runAll(subject, count, runMs);
+      await runAll(subject, count, runMs[subjects.indexOf(subject)]);
       return (spentMicros(pids) - before) / count / QUEUES;
     });
     const [shared, plain] = micros.map(median);
     rows.push([
-      `jobs of ${runMs} ms`,
+      title,
       ...[shared, plain].map(formatInteger),
       (shared / plain).toFixed(2),
     ]);
