@@ -1,4 +1,4 @@
-/** PURE. A slot pool limits the jobs that run at a time, and gives free slots out in order. */
+/** A slot pool limits the jobs that run at a time, and gives free slots out in order. */
 
 import { TrilogError } from "../../base/errors.ts";
 import { integerOption } from "../options.ts";
@@ -52,12 +52,13 @@ export class SlotPool implements SharedSlots {
 
   /** Takes a slot before all who are waiting. */
   takeFirst(): Promise<void> {
-    return this.tryTake() ? Promise.resolve() : new Promise((grant) => this.line.unshift(grant));
+    return this.tryTake() ? Promise.resolve() : new Promise((grant) => this.join(grant, true));
   }
 
   /** After {@link tryTake} has failed, this calls `grant` when it has taken a slot for the caller. */
-  join(grant: () => void): void {
-    this.line.push(grant);
+  join(grant: () => void, isFirst = false): void {
+    if (isFirst) this.line.unshift(grant);
+    else this.line.push(grant);
   }
 
   leave(grant: () => void): void {

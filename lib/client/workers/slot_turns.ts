@@ -14,6 +14,8 @@ const MAX_WAIT_MS = 200;
 export interface JobSupply {
   /** Whether a job has been fetched and may start. */
   hasJob(): boolean;
+  /** Whether the jobs are so short that several have been prefetched. */
+  hasShortJobs(): boolean;
   isOver(): boolean;
   /** Resolves when a job has been fetched, or the worker has stopped. */
   fetch(): unknown;
@@ -28,6 +30,8 @@ export class SlotTurns implements RunSlots {
   private reservation: Timer | null = null;
   /** Whether the queue has just had a job, and therefore probably has another. */
   private expectsJob = false;
+  /** The further jobs that may start in the current turn. */
+  private jobsLeftInTurn = 0;
   /** The ends of all runs, and the number of those that have given up their slots. */
   private readonly runs = new Set<Promise<void>>();
   private detachedCount = 0;
@@ -63,7 +67,9 @@ export class SlotTurns implements RunSlots {
   private async awaitJobAndSlot(supply: JobSupply): Promise<void> {
     while (!supply.isOver()) {
       const mustWait = supply.hasJob() || (this.expectsJob && this.shared.free === 0);
-      if (mustWait && !(this.hasSlot ||= this.shared.tryTake())) await this.awaitTurn();
+      if (mustWait && !(this.hasSlot ||= this.shared.tryTake())) {
+        await this.awaitTurn(supply.hasShortJobs());
+      }
       if (supply.isOver() || (this.hasSlot && supply.hasJob())) return;
       this.expectsJob = false;
       if (this.hasSlot) this.reservation = this.clock.after(MAX_WAIT_MS, () => this.pass());
@@ -72,15 +78,24 @@ export class SlotTurns implements RunSlots {
     }
   }
 
-  private awaitTurn(): Promise<void> {
+  /**
+   * A turn has up to one short job for each slot, because jobs that end together share a report. It
+   * has only one while the line is slow, or the jobs of other queues would have to be released.
+   */
+  private awaitTurn(hasShortJobs: boolean): Promise<void> {
+    const isSameTurn = hasShortJobs && this.jobsLeftInTurn > 0;
+    const sinceMs = this.clock.monotonicMs();
     return new Promise((resolve) => {
       const grant = () => {
         this.hasSlot = this.waiting !== null;
         this.waiting = null;
+        const isLineFast = this.clock.monotonicMs() - sinceMs < MAX_WAIT_MS * 3 / 4;
+        this.jobsLeftInTurn =
+          (isSameTurn ? this.jobsLeftInTurn : isLineFast ? this.shared.size : 1) - 1;
         resolve();
       };
-      this.waiting = { grant, sinceMs: this.clock.monotonicMs() };
-      this.shared.join(grant);
+      this.waiting = { grant, sinceMs };
+      this.shared.join(grant, isSameTurn);
     });
   }
 

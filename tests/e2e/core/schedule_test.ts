@@ -32,6 +32,10 @@ processes.test("ids and schedules survive when all brokers are killed (-9)", asy
   const altered = await cluster.run(["topic", "alter", "t", "--partitions", "2"]);
   assertMatch(altered.stderr, /warning: topic t remembers job ids/);
   assertMatch(await cluster.runOk(["schedule", "list", "t"]), /^n +\* \* \* \* \* \* +UTC/m);
+  await cluster.runOk(["schedule", "set", "t", "a:b", "--every", "90s"]);
+  assertMatch(await cluster.runOk(["schedule", "pause", "t", "a:b"]), /is paused/);
+  assertMatch(await cluster.runOk(["schedule", "list", "t"]), /^a:b +every 90s .* paused$/m);
+  assertMatch(await cluster.runOk(["schedule", "resume", "t", "a:b"]), /its next tick is \d/);
   await cluster.runOk(["schedule", "delete", "t", "n"]);
   const missing = await cluster.run(["schedule", "show", "t", "n", "--json"]);
   assertMatch(missing.stdout + missing.stderr, /no_such_schedule/);
