@@ -13,7 +13,8 @@ export const PYTHON_MODULES: readonly Library[] = [
         "JobLogFilter",
       "Steps, waits and children": "Step SendOptions SendAtEndOptions NewMessage Signal " +
         "Suspended StepError ChildError Child ChildOutcome Parent",
-      "Results and progress": "JobHandle AddedJob JobStatus FailedAttempt JobFailedError " +
+      "Results and progress":
+        "JobHandle AddedJob JobStatus ChildCounts FailedAttempt JobFailedError " +
         "JobResult Statistics Percentiles",
       "Adding jobs on a schedule": "Schedules ScheduleOptions Schedule",
       "Events": "Event Subscription SubscriptionOptions Published",

@@ -54,6 +54,7 @@ from ._queue import AddManyError, AsyncQueue, Queue
 from ._reader import AsyncReader, Reader, ReaderOptions, Record
 from ._records import (
     Child,
+    ChildCounts,
     ChildOutcome,
     Counts,
     FailedAttempt,
@@ -105,6 +106,7 @@ __all__ = [
     "AsyncSchedules",
     "AsyncSubscription",
     "Child",
+    "ChildCounts",
     "ChildError",
     "ChildOutcome",
     "Client",
