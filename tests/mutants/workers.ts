@@ -8,8 +8,8 @@ export const workerMutants: readonly Mutant[] = [
   {
     name: "aborted-handler-finishes-its-job",
     file: "lib/client/workers/job.ts",
-    find: "this.mayHaveStoppedEarly ? this.release() : this.complete(result)",
-    put: "this.complete(result)",
+    find: "this.mayHaveStoppedEarly || mayLackStep",
+    put: "mayLackStep",
     breaks: "A handler that returns early because its lease was lost finishes the job.",
     killers: [HANDLERS],
   },
