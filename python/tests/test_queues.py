@@ -131,7 +131,10 @@ def test_many_jobs_run_once_each_and_bad_results_spoil_no_others(client, name, w
     eventually(lambda: (counts := queue.counts()).completed + counts.dead == 400)
     assert sorted(runs) == list(range(400))
     dead = queue.list(state="dead")
-    assert [job["address"] for job in dead] == [job.address for job in jobs[300:303]]
+    assert [job["address"] for job in dead] == [jobs[301].address]
+    for job in (jobs[300], jobs[302]):
+        with fails_with("invalid_argument", "the job is done, but its result was not stored"):
+            job.result()
 
 
 def test_add_many_reports_the_jobs_that_were_stored(client, name):

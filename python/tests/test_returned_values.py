@@ -118,7 +118,7 @@ def test_an_option_that_the_settings_defeat_is_refused(client, name, settings, o
 def test_a_prefetched_job_does_not_start_after_its_expiry(client, name, monkeypatch):
     sent, lifetime = [], mock.Mock(is_over=False)
     queue, flags = client.queue(name)._definition, {"has_hard_timeout": False, "has_tasks": False}
-    dispatcher = Dispatcher(queue, 2, 0, sent.append, lifetime, mock.Mock(), **flags)
+    dispatcher = Dispatcher(queue, 2, 0, sent.append, lifetime, mock.Mock(), shared=None, **flags)
     now_ms = int(time.time() * 1000)
     # The cluster delivers a job after its expiry only if that job must run.
     expiries = {"waited": now_ms + 3_600_000, "revived": now_ms - 1, "fresh": now_ms + 10**9}

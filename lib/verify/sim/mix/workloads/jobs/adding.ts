@@ -218,7 +218,9 @@ export class JobAdder {
 
   private async addByLibrary(session: Session, additions: readonly Addition[]): Promise<void> {
     const { settings } = this.ledger;
-    const queue = queueOf(session, settings);
+    // An ordered queue refuses priorities, which other senders can still give its jobs.
+    const isRefused = settings.declared.ordered && additions.some(({ plan }) => plan.priority);
+    const queue = isRefused ? null : queueOf(session, settings);
     if (queue !== null && additions.length > 1) {
       const record = (added: readonly (Enqueued | null)[]) =>
         added.forEach((job, at) => job && this.record(additions[at], job));
