@@ -62,7 +62,7 @@ import {
   compactedBatchOf,
 } from "./compacted_batches.ts";
 import { type ActiveProducer, ProducerTable } from "./producers.ts";
-import { isSealed } from "../protocol/jobs/singletons.ts";
+import { isSealed } from "../protocol/batch/sealed_batch.ts";
 import { duplicateLimitsOf, type RememberedRequest, RequestTable, twinOf } from "./requests.ts";
 import { TimeIndex } from "./time_index.ts";
 import { Transactions } from "./transactions.ts";
@@ -108,7 +108,7 @@ interface BatchContext extends ApplyContext {
   readonly isLarge?: true;
   /** Whether an unknown Kafka producer may start with this batch, whatever its sequence number. */
   readonly mayResume?: true;
-  /** Whether the leader may have sealed the batch (see `../protocol/jobs/singletons.ts`). */
+  /** Whether the leader may have sealed the batch. */
   readonly maySeal?: true;
 }
 

@@ -7,7 +7,6 @@ import { APPEND, harmlessBecause } from "../../base/requests/effects.ts";
 import { displayText, utf8 } from "../../base/encoding/bytes.ts";
 import * as t from "../../base/encoding/codec.ts";
 import { SINGLETON_JOBS_LEVEL } from "../../base/levels.ts";
-import { type BatchHeader, FIRST_SINGLE_BATCH_PRODUCER_ID } from "../batch/batch_header.ts";
 import { partitionRef } from "../coordinators.ts";
 import { batchMethod, method, partitionFields, readMethod } from "../method.ts";
 import { appendedFields, uniqueFields } from "./job_ids.ts";
@@ -31,17 +30,6 @@ export interface Succession {
 
 /** Its value is the kind of the succession, a space, and the offset of the predecessor. */
 const SUCCESSION_HEADER = "trilog-succeeds";
-
-/**
- * A partition refuses a single-batch request with this producer epoch from every sender. Only its
- * leader can therefore store it, which proves that the leader has written the batch's header.
- */
-export const SEALED_EPOCH = 1;
-
-export function isSealed({ producerId, producerEpoch, offsets }: BatchHeader): boolean {
-  return producerEpoch === SEALED_EPOCH && producerId >= FIRST_SINGLE_BATCH_PRODUCER_ID &&
-    offsets === 1;
-}
 
 export function successionHeader({ kind, offset }: Succession): Header {
   return { key: SUCCESSION_HEADER, value: utf8(`${kind} ${offset}`) };

@@ -26,7 +26,7 @@ import {
   type PartitionRef,
 } from "../../../protocol/mod.ts";
 import { deadLetterOf, type Death } from "../failures/dead_letter_message.ts";
-import { isSealed } from "../../../protocol/jobs/singletons.ts";
+import { isSealed } from "../../../protocol/batch/sealed_batch.ts";
 import type { FetchedRanges, FetchedRecords, MessageSource } from "../message_source.ts";
 import type { SharePartition } from "../table/work_group.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../../../base/server_limits.ts";
