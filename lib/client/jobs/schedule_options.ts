@@ -53,9 +53,9 @@ export interface Schedule {
   /** The cron expression, which is empty if the schedule has an interval. */
   readonly cron: string;
   /** The interval in milliseconds, or null if the schedule has a cron expression. */
-  readonly everyMs: number | null;
+  readonly everyMs?: number | null;
   /** Whether the schedule is paused. It then has no `nextAtMs`. */
-  readonly isPaused: boolean;
+  readonly isPaused?: boolean;
   /** The time zone of the cron expression. */
   readonly zone: string;
   /** The key of each job, or null if they have none. */
@@ -92,11 +92,11 @@ export interface Schedules {
    * Creates or changes a schedule. Setting the same definition again has no effect, so an
    * application can set its schedules whenever it starts. A paused schedule stays paused.
    */
-  set(name: string, options: ScheduleOptions | IntervalOptions): Promise<Schedule>;
+  set(name: string, options: ScheduleOptions | IntervalOptions): Promise<Required<Schedule>>;
   /** Returns a schedule, or null if there is none of that name. */
-  get(name: string): Promise<Schedule | null>;
+  get(name: string): Promise<Required<Schedule> | null>;
   /** Returns all schedules of the topic, sorted by name. */
-  list(): Promise<Schedule[]>;
+  list(): Promise<Required<Schedule>[]>;
   /**
    * Adds the schedule's job at once, without changing its ticks. Rejects with `no_such_schedule` if
    * there is none of that name.
@@ -105,9 +105,9 @@ export interface Schedules {
   /** Like the first form, which can be passed to `map`, but with a deadline or a signal. */
   runNow(name: string, options?: DeadlineOptions): Promise<ScheduleRun>;
   /** Stops the ticks of a schedule until `resume`. Rejects with `no_such_schedule`. */
-  pause(name: string): Promise<Schedule>;
+  pause(name: string): Promise<Required<Schedule>>;
   /** Continues with the first tick after now, and skips those of the pause. */
-  resume(name: string): Promise<Schedule>;
+  resume(name: string): Promise<Required<Schedule>>;
   /** Deletes a schedule, and returns whether it existed. */
   delete(name: string): Promise<boolean>;
 }

@@ -75,21 +75,21 @@ export class TopicSchedules implements Schedules {
     private readonly deadlineMs: number = REQUEST_MS,
   ) {}
 
-  async set(name: string, options: GivenOptions): Promise<Schedule> {
+  async set(name: string, options: GivenOptions): Promise<Required<Schedule>> {
     const definition = definitionOf(validName(name), options);
     return this.scheduleOf(
       await this.call(setScheduleMethod, { name, definition, isRestore: false, isPaused: false }),
     );
   }
 
-  async get(name: string): Promise<Schedule | null> {
+  async get(name: string): Promise<Required<Schedule> | null> {
     const request = { from: validName(name), limit: 1 };
     const { schedules: [first] } = await this.call(listSchedulesMethod, request);
     return first?.name === name ? this.scheduleOf(first) : null;
   }
 
-  async list(): Promise<Schedule[]> {
-    const all: Schedule[] = [];
+  async list(): Promise<Required<Schedule>[]> {
+    const all: Required<Schedule>[] = [];
     for (let from: string | null = ""; from !== null;) {
       const request: { from: string; limit: number } = { from, limit: MAX_SCHEDULES };
       const { schedules, next } = await this.call(listSchedulesMethod, request);
@@ -99,15 +99,15 @@ export class TopicSchedules implements Schedules {
     return all;
   }
 
-  pause(name: string): Promise<Schedule> {
+  pause(name: string): Promise<Required<Schedule>> {
     return this.setPaused(name, true);
   }
 
-  resume(name: string): Promise<Schedule> {
+  resume(name: string): Promise<Required<Schedule>> {
     return this.setPaused(name, false);
   }
 
-  private async setPaused(name: string, isPaused: boolean): Promise<Schedule> {
+  private async setPaused(name: string, isPaused: boolean): Promise<Required<Schedule>> {
     return this.scheduleOf(
       await this.call(pauseScheduleMethod, { name: validName(name), isPaused }),
     );
@@ -176,7 +176,7 @@ export class TopicSchedules implements Schedules {
     return repeatedAfterRestore(access, send);
   }
 
-  private scheduleOf({ name, definition, ...status }: ScheduleStatus): Schedule {
+  private scheduleOf({ name, definition, ...status }: ScheduleStatus): Required<Schedule> {
     return {
       topic: this.topic,
       name,

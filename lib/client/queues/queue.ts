@@ -50,7 +50,7 @@ export class Queue<
     requireNoEventNamed(client, name);
     recordDeclaration(client, name);
     const schedules = new TopicSchedules(limitedOf(client), name);
-    const typed = (one: Schedule) => ({
+    const typed = (one: Required<Schedule>) => ({
       ...one,
       data: inputOf(one.value, options) as Stored<Input> | undefined,
     });

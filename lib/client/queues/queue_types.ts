@@ -124,7 +124,7 @@ export type QueueIntervalOptions<Input> =
   & (undefined extends Input ? { readonly data?: Input } : { readonly data: Input });
 
 /** A stored schedule of a queue. */
-export interface QueueSchedule<Input = unknown> extends Schedule {
+export interface QueueSchedule<Input = unknown> extends Required<Schedule> {
   /**
    * The input of its jobs in its JSON form, which no validator has checked or converted. It is
    * undefined if `value` is not JSON.

@@ -2,6 +2,7 @@
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
+import { SERVED_LEVEL } from "../../../lib/base/levels.ts";
 import type {
   IntervalOptions,
   ScheduleOptions,
@@ -187,4 +188,21 @@ Deno.test("schedules: a stored ambiguous expression can be set again", async () 
   await world.settle(callCoordinatorOf(world.client, "reports", setScheduleMethod, request, 5_000));
   const { warning } = await world.settle(schedules.set("n", { cron, value: "new" }));
   assertMatch(warning!, /EventBridge/);
+});
+
+Deno.test("schedules: the previous level refuses only what is new", async () => {
+  const world = await World.start(7, {}, SERVED_LEVEL);
+  await world.createTopic("reports");
+  const schedules = world.client.schedules("reports");
+  await world.settle(schedules.set("n", { cron: "@daily" }));
+  const calls = [
+    () => schedules.set("n", { everyMs: 1_000 }),
+    () => schedules.set("a:b", { cron: "@daily" }),
+    () => schedules.pause("n"),
+  ];
+  for (const call of calls) {
+    assertMatch(await refusalOf(world, call()), /^unsupported_version: .*feature level 10/);
+  }
+  const [{ cron, isPaused }, ...others] = await world.settle(schedules.list());
+  assertEquals([cron, isPaused, others], ["@daily", false, []]);
 });

@@ -152,31 +152,33 @@ for (const version of [0, 1]) {
     }));
 }
 
-Deno.test("runs that have vacated their slots regain them before their steps", () =>
-  releaseScenario(async ({ orders, deploy, steps, wait }) => {
-    await deploy(1, around(steps, [], []));
-    const jobs = await orders.addMany(Array(6).fill({ data: 1 }));
-    await wait(3_000);
-    let [running, most] = [0, 0];
-    const work = async () => {
-      most = Math.max(most, running += 1);
-      await wait(700);
-      running -= 1;
-    };
-    const handler = (job) =>
-      Promise.all([job.step("work", work), wait(300).then(() => job.waive("go"))]);
-    await deploy(1, handler, { concurrency: 2 });
-    await orders.retry({ state: "suspended" });
-    await wait(500);
-    jobs.push(...await orders.addMany(Array(4).fill({ data: 2 })));
-    await Promise.all(jobs.map((job) => job.result()));
-    assertEquals(most, 2);
-    most = 0;
-    await Promise.all(
-      (await orders.addMany(Array(4).fill({ data: 3 }))).map((job) => job.result()),
-    );
-    assertEquals(most, 2);
-  }));
+for (const kind of ["own", "shared"]) {
+  Deno.test(`runs that have vacated their ${kind} slots regain them before their steps`, () =>
+    releaseScenario(async ({ client, orders, deploy, steps, wait }) => {
+      await deploy(1, around(steps, [], []));
+      const jobs = await orders.addMany(Array(6).fill({ data: 1 }));
+      await wait(3_000);
+      let [running, most] = [0, 0];
+      const work = async () => {
+        most = Math.max(most, running += 1);
+        await wait(700);
+        running -= 1;
+      };
+      const handler = (job) =>
+        Promise.all([job.step("work", work), wait(300).then(() => job.waive("go"))]);
+      await deploy(1, handler, kind === "own" ? { concurrency: 2 } : { slots: client.slots(2) });
+      await orders.retry({ state: "suspended" });
+      await wait(500);
+      jobs.push(...await orders.addMany(Array(4).fill({ data: 2 })));
+      await Promise.all(jobs.map((job) => job.result()));
+      assertEquals(most, 2);
+      most = 0;
+      await Promise.all(
+        (await orders.addMany(Array(4).fill({ data: 3 }))).map((job) => job.result()),
+      );
+      assertEquals(most, 2);
+    }));
+}
 
 Deno.test("a replay warns of nested steps and outside cursors, with which old jobs still finish", () =>
   releaseScenario(async ({ client, orders, deploy, steps, reaches }) => {

@@ -170,7 +170,7 @@ export function embedded(json: string | null): Json {
   return optionalJsonText(json);
 }
 
-export function scheduleFields(schedule: Schedule): ValueOf<typeof scheduleSchema> {
+export function scheduleFields(schedule: Required<Schedule>): ValueOf<typeof scheduleSchema> {
   const { name, topic, cron, zone, priority, missed, problem, warning } = schedule;
   return {
     name,
