@@ -6,6 +6,7 @@
 import { TrilogError } from "../../base/errors.ts";
 import { printable, visible } from "../../base/text/visible.ts";
 import type { SentMessage } from "../../protocol/jobs/job_messages.ts";
+import { SENT_CURSOR } from "../../protocol/jobs/library_entries.ts";
 import type { AttemptTrace } from "../tracing/attempt_trace.ts";
 import type { Requeue } from "../workers/job.ts";
 import type { ChildError } from "./child_error.ts";
@@ -109,7 +110,8 @@ export class RunState {
   }
 
   get sent(): SentMessages {
-    return this.sentMessages ??= new SentMessages(this);
+    const { scopes, names } = this;
+    return this.sentMessages ??= new SentMessages(scopes.attempt, names.valueOfCursor(SENT_CURSOR));
   }
 
   get hasHandlerEnded(): boolean {
