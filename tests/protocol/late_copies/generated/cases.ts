@@ -27,7 +27,7 @@ interface Story {
   /** Other cases change the same state, so the reversal is repeated before the copy arrives. */
   readonly isShared?: true;
   readonly isRefused?: true;
-  readonly needs?: "users" | "no users" | "servers";
+  readonly needs?: "users" | "no users" | "servers" | "the highest level";
 }
 
 export interface Case extends Story {
@@ -297,6 +297,7 @@ const groupCases = [
     {
       prepare: all(createTopic, setSchedule, send(`POST ${SCHEDULE}/pause`)),
       reverse: send(`POST ${SCHEDULE}/pause`),
+      needs: "the highest level",
       observe: schedule,
     },
     [`POST ${SCHEDULE}/resume`],

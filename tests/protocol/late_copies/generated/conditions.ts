@@ -181,7 +181,12 @@ export async function failuresUnder(condition: Condition, cases: readonly Case[]
   };
   const time = await VirtualCluster.start(seed, options, level);
   const stage = new Stage(time);
-  const met = [undefined, hasUsers ? "users" : "no users", servers > 3 && "servers"];
+  const met = [
+    undefined,
+    hasUsers ? "users" : "no users",
+    servers > 3 && "servers",
+    level === undefined && "the highest level",
+  ];
   const trials = new Set(
     cases.filter(({ needs }) => met.includes(needs))
       .map((one, at) => new Trial(stage, one, condition, `case${at}`)),
