@@ -102,7 +102,9 @@ Deno.test("a rerun that is aborted at any of its requests reports that", () =>
 
 const FIRST_USES = {
   children: (job, client) =>
-    job.children("a", [client.queue("new", { steps: true }).child(1)], { timeoutMs: 1 }),
+    job.children("a", [client.queue("new", { steps: true }).child(1)], { timeoutMs: 1 }).then((
+      [child],
+    ) => child.state),
   "a step's event": (job, client) => job.step("a", ({ send }) => send(client.event("new").name, 1)),
   "the result's event": (job, client) => job.send(client.event("new").name, 1),
 };
