@@ -554,11 +554,11 @@ export const queueMutants: readonly Mutant[] = [
     killers: ["tests/gateways/kafka/fetching_test.ts"],
   },
   {
-    name: "stop-commits-thrown-message-silently",
+    name: "stop-commits-thrown-message",
     file: "lib/client/consumer/consumer.ts",
-    find: "this.stopping === null && options.failed === undefined",
+    find: "this.isInLoop && this.handlerCalls === null",
     put: "false",
-    breaks: "A stop in a `finally` commits the message that has thrown, and nothing says so.",
+    breaks: "A stop in a `finally` commits the message that has thrown.",
     killers: ["tests/coordinator/consumer_groups/left_loops_test.ts"],
   },
 ];
