@@ -36,7 +36,7 @@ import {
   WORKFLOWS_LEVEL,
 } from "../base/stored_levels.ts";
 import { SENT_IDS_LEVEL } from "../base/levels.ts";
-import { outboxIds } from "../protocol/jobs/job_steps.ts";
+import { outboxIds } from "../protocol/batch/outbox_ids.ts";
 import { pack, type Packable, unpack } from "../base/encoding/msgpack.ts";
 import { storedDate, storedLogTime } from "../base/time/time_kinds.ts";
 import { ageBounds } from "../base/time/message_ages.ts";

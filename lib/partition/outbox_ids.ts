@@ -1,6 +1,6 @@
-/** MACHINE. A batch from an outbox lists the job ids of some of its messages. */
+/** MACHINE. The ids of an outbox's batch are checked against the partition's table before it is appended. */
 
-import type { OutboxIds } from "../protocol/jobs/job_steps.ts";
+import type { OutboxIds } from "../protocol/batch/outbox_ids.ts";
 import type { LogMs } from "../base/time/time_kinds.ts";
 import { decodeOffsets, type IdTable, keysOf } from "./id_table.ts";
 

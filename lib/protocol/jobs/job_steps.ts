@@ -25,6 +25,7 @@ import {
   fencedBy,
   harmlessBecause,
 } from "../../base/requests/effects.ts";
+import { outboxIds } from "../batch/outbox_ids.ts";
 import { endMessage, shownLifetime } from "./job_versions.ts";
 import { largeValueField } from "./large_values.ts";
 
@@ -409,15 +410,6 @@ export const childStatesMethod = readMethod(
   { ...partitionFields, children: t.list(t.record({ link: parentLink, child: groupJob })) },
   { states: t.list(childState) },
 );
-
-/** The job ids of an outbox's batch. The lists are binary, because a command has room for few values. */
-export const outboxIds = t.record({
-  hashes: t.binary,
-  positions: t.binary,
-  delaysMs: t.binary,
-  uniqueForMs: t.whole,
-});
-export type OutboxIds = t.Decoded<typeof outboxIds>;
 
 /**
  * Appends a batch from the outbox of a coordinator partition, unless the partition has that batch or

@@ -66,3 +66,19 @@ Deno.test("children keep their addresses beside dropped messages, and are never 
     }
     assertEquals([mail.ran.length, mail.ran.includes("dropped")], [41, false]);
   }));
+
+Deno.test("a full table of ids holds up no message", () =>
+  releaseScenario(async ({ world, client, orders, deploy, wait }) => {
+    await using mail = mailOf(client);
+    await mail.queue.add("first", { id: "first", key: "k" });
+    const [{ broker }] = world.cluster.deployment.brokers;
+    for (const partition of [0, 1, 2]) {
+      broker.servedReplica("mail", partition).machine.ids.limits = { jobIds: 2, tickHistories: 1 };
+    }
+    await deploy(1, (job) => {
+      for (const id of ["first", "a", "b", "c"]) job.send(mail.queue, id, { id, key: "k" });
+    });
+    await orders.add(1);
+    await wait(3_000);
+    assertEquals(mail.ran.toSorted(), ["a", "b", "c", "first"]);
+  }));

@@ -1,11 +1,11 @@
-/** PURE. The first messages of an outbox's queue become the batch and the ids of one request. */
+/** The first messages of an outbox's queue become the batch and the ids of one request. */
 
 import { concatBytes } from "../../../base/encoding/bytes.ts";
 import { truncatedSha256 } from "../../../base/encoding/sha256.ts";
 import { DEFAULT_UNIQUE_FOR_MS } from "../../../client/jobs/job_ids.ts";
 import { encodeOffsets, keyOf } from "../../../partition/id_table.ts";
 import { BatchBuilder } from "../../../protocol/batch/batch_writer.ts";
-import type { OutboxIds } from "../../../protocol/jobs/job_steps.ts";
+import type { OutboxIds } from "../../../protocol/batch/outbox_ids.ts";
 import { encodeChildHeader } from "../../../protocol/jobs/parent_link.ts";
 import { uniqueIdOf, withoutIdMark } from "../../../protocol/jobs/sent_ids.ts";
 import { NOT_BEFORE_HEADER } from "../../../protocol/jobs/work.ts";
