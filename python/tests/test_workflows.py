@@ -154,18 +154,20 @@ def test_a_retry_runs_the_step_again_of_which_a_job_has_died(client, name, work)
     assert job.result(PATIENCE) == 7
 
 
-def test_an_error_of_a_wait_is_retried_instead_of_caught(client, name):
+def test_an_error_of_a_wait_fails_the_attempt_instead_of_being_caught(client, name):
     queue = client.queue(name, retries=1)
 
     @queue.handler
     def fan_out(job):
         try:
-            job.children("parts", [queue.child(1)] * 1_001)
+            job.children("parts", [queue.child(1)] * job.data if job.data else [1])
         except Exception:
             return "compensated"
 
     run = run_job(queue, None)
-    assert (run.state, [error.code for error in run.errors]) == ("dead", ["message_too_large"] * 2)
+    assert (run.state, [error.code for error in run.errors]) == ("dead", ["invalid_argument"] * 2)
+    run = run_job(queue, 1_001)
+    assert (run.state, list(map(type, run.errors))) == ("dead", [trilog.PermanentError])
 
 
 def test_each_stored_step_restarts_the_timeout(client, name, work):
