@@ -76,6 +76,14 @@ async function storeLargeValue(stage: Stage, name = "agent"): Promise<void> {
   await worker.stop();
 }
 
+async function replaceJobs(stage: Stage): Promise<void> {
+  const name = "singleton";
+  await createQueue(stage, name);
+  for (const text of ["oldest", "older", "newest"]) {
+    await stage.send(ADD, name, { text, id: "a", singleton: "replace" });
+  }
+}
+
 async function consume(stage: Stage): Promise<void> {
   const topic = "log";
   await stage.send("POST /topics", topic, { name: topic });
@@ -149,7 +157,7 @@ async function administer(stage: Stage): Promise<void> {
 
 export async function runScenario(world: World, stage: Stage): Promise<void> {
   await backUpAndRestore(world, stage);
-  for (const part of [runWorkflow, storeLargeValue, consume, useSqs, administer]) {
+  for (const part of [runWorkflow, storeLargeValue, replaceJobs, consume, useSqs, administer]) {
     await world.settle(part(stage));
   }
   await world.cluster.run(2_000);
@@ -162,7 +170,7 @@ export function observe(stage: Stage): Promise<unknown> {
   return Promise.all([
     [names, [...users.keys()], [...brokers.values()], [...topicOrigins]],
     ...names.map((name) => client.offset(name, 0, "latest")),
-    ...["saved", "parent", "child", "sqs.inbox"].map((name) =>
+    ...["saved", "parent", "child", "singleton", "sqs.inbox"].map((name) =>
       stage.send("GET /groups/{group}/jobs", name)
     ),
     stage.send("GET /groups/{group}/results", "saved"),
