@@ -110,7 +110,7 @@ function Schedule({ schedule, edit, run, toggle, remove }) {
         )}</span>
         <span class="row push job-actions">
           <button type="button" onClick=${run}>Run now</button>
-          <button type="button" onClick=${toggle}>${paused ? "Resume" : "Pause"}</button>
+          <button type="button" onClick=${toggle}>${paused ? "Resume" : "Pause"} ticks</button>
           ${isEditable(schedule) && html`<button type="button" onClick=${edit}>Edit</button>`}
           <button type="button" onClick=${remove}>Delete</button></span>
       </div>
