@@ -229,6 +229,8 @@ inBrowser.test("the Jobs page shows jobs as text, and retries, cancels, sends, p
   await retryAndCancel(page);
   await sendJob(page, api);
   await manageSchedules(page, api);
+  // The browser logs the refusal of the ambiguous cron expression.
+  assertEquals(errors.splice(0).map((error) => /\b400\b/.test(error)), [true]);
   for (const [button, paused] of [["Pause", true], ["Resume", false]] as const) {
     await page.click(`button:text-is('${button}')`);
     await page.waitForSelector(`button:text-is('${button}')`, { state: "detached" });
