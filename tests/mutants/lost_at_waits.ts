@@ -23,7 +23,7 @@ export const lostAtWaitsMutants: readonly Mutant[] = [
   },
   {
     name: "message-stays-behind-a-wait",
-    file: "lib/client/workflows/sent_messages.ts",
+    file: "lib/client/workflows/wait_calls.ts",
     find: "if (!attempt.hasSent || ",
     put: "if (true || ",
     breaks: "A request for approval leaves only after the approval.",
@@ -32,7 +32,7 @@ export const lostAtWaitsMutants: readonly Mutant[] = [
   {
     name: "replay-sends-a-message-again",
     file: "lib/client/workflows/sent_messages.ts",
-    find: "if (this.ahead.has(wait)) this.state.scopes.attempt.drop();",
+    find: "if (this.ahead.has(wait)) this.attempt.drop();",
     put: "",
     breaks: "Every replay sends the messages again that have left before a wait.",
     killers,

@@ -172,7 +172,7 @@ Deno.test("client.jobs: a backup keeps errors, limits and the pause, or warns th
 Deno.test("group describe counts the delayed jobs that no worker has read", async () => {
   const { world, enqueue } = await start();
   await world.cluster.run(3_000);
-  for (const delayMs of [0, HOUR_MS, 0, 5_000, HOUR_MS, 0]) await enqueue("job", { delayMs });
+  for (const delayMs of [0, HOUR_MS, 0, 15_000, HOUR_MS, 0]) await enqueue("job", { delayMs });
   for (const delayed of [3, 2]) {
     const counts = await world.settle(jobCountsOf(world.client, "senders"));
     const described = (await world.settle(describeWork(world.client, "senders")))!;
@@ -184,8 +184,8 @@ Deno.test("group describe counts the delayed jobs that no worker has read", asyn
       ),
     );
     assertEquals(lines.at(-1)!.split(/ +/), ["mail", "0", "6", "0", `${delayed}`, "0", "0", "6"]);
-    // The clocks of the simulated brokers are up to two seconds off.
-    await world.cluster.run(10_000);
+    // The simulated clocks of the managers and the brokers differ by up to ten seconds.
+    await world.cluster.run(26_000);
   }
 });
 

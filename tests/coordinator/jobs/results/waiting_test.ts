@@ -19,7 +19,8 @@ Deno.test("a wait ends with the outcome of its job, a deadline, or an abort", ()
     await queue.cancel({ id: "c" });
     assertInstanceOf(await waiting, JobFailedError);
     assertEquals((await queue.job({ id: "c" }).status()).state, "cancelled");
-    await wait(5_000);
+    // The simulated clocks of the managers and the brokers differ by up to ten seconds.
+    await wait(11_000);
     let isBroken = true;
     const worker = queue.process(() => isBroken ? Promise.reject(new Error("disk")) : "ok", {
       onError() {},
