@@ -108,7 +108,7 @@ const remove = defineCommand({
 
 export const command = defineCommand({
   name: "schedule",
-  summary: "add jobs to a queue or topic at intervals or at the times of cron expressions",
+  summary: "add jobs to a queue or topic at intervals, or by cron expressions",
   examples: [
     "trilog schedule set reports nightly --cron '0 3 * * *'",
     "trilog schedule list reports",

@@ -7,7 +7,7 @@ import { cancelJobs, retryJobs, showJob } from "../../lib/cli/job/jobs.ts";
 import { noSuchWorkGroup } from "../../lib/protocol/jobs/work.ts";
 
 Deno.test("an address in place of the group is reported as a missing group", () => {
-  const invocation = { flags: {}, args: { group: "mail/0/7", address: undefined } } as never;
+  const invocation = { flags: {}, rawFlags: {}, args: { group: "mail/0/7" } } as never;
   const commands = { show: showJob, retry: retryJobs, cancel: cancelJobs, signal: signalJob };
   for (const [name, run] of Object.entries(commands)) {
     const advice = `before the address, as in trilog job ${name} mail mail/0/7`;

@@ -1,6 +1,6 @@
 /** These tests check how `trilog produce` converts input lines into messages. */
 
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertThrows } from "@std/assert";
 import {
   jsonReader,
   lineReader,

@@ -285,7 +285,7 @@ Deno.test("instances that stop and restart at random, without failures, deliver 
         running.set(instanceId, member);
       } else {
         running.delete(instanceId);
-        await world.settle(present.consumer.stop({ leave: random.chance(0.3) }));
+        await world.settle(present.consumer.stop({ leave: random.chance(0.3), failed: false }));
       }
       produceToAll(world, 8, produced, 3);
       produced += 3;

@@ -114,7 +114,7 @@ Deno.test("a client with newer metadata causes one warning, but only at a sole m
       logger,
       machine: { state: { version: 5 } },
       leadership: { term: 1, barrier: () => Promise.resolve() },
-      node: { status: () => ({ members: new Array(managers) }) },
+      node: { replica: null, status: () => ({ members: new Array(managers) }) },
     });
     for (const _ of [1, 2]) await views.update({ topics: [], knownVersion }, { from: "host:1" });
     assertEquals(warnings.map((text) => text.includes("trilog recover")), expected);
