@@ -30,6 +30,19 @@ for (const [name, settings] of [["a queue", {}], ["an ordered queue", { ordered:
     }, settings));
 }
 
+Deno.test("a worker that waits for jobs learns of a cancellation before its next renewal", () =>
+  releaseScenario(async ({ orders, deploy, wait, reaches }) => {
+    await deploy(1, aborted, { concurrency: 2 });
+    for (let round = 0; round < 2; round += 1) {
+      const job = await orders.add(1);
+      await reaches(job, "running");
+      await wait(500);
+      await orders.cancel(job.address);
+      await wait(500);
+      assertEquals(await stateOf(job), "cancelled");
+    }
+  }));
+
 Deno.test("every job of a running range is marked, and prefetched ones never start", () =>
   releaseScenario(async ({ client, orders, wait }) => {
     const jobs = await orders.addMany([1, 2, 3].map((data) => ({ data })));
