@@ -19,8 +19,9 @@ import {
   type JobRecord,
   lifetimeOf,
 } from "./job_record.ts";
-import { awaitedCountOf, mustAwaitSameId } from "./replacements.ts";
+import { awaitedCountOf, jobAwaitedByMessage, mustAwaitSameId } from "./replacements.ts";
 import { type JobVersions, postponementReason } from "../../protocol/jobs/job_versions.ts";
+import type { WaitingSuccessors } from "./waiting_successors.ts";
 
 /** The delay grows with the number of postponed jobs, which bounds the changes per second. */
 const DELAY_PER_JOB_MS = 10;
@@ -57,7 +58,10 @@ export class PostponedJobs {
   /** What the last postponed job of each share partition needed. */
   private readonly lastNeeded = new WeakMap<SharePartition, Need>();
 
-  constructor(private readonly machine: GroupMachine) {}
+  constructor(
+    private readonly machine: GroupMachine,
+    private readonly successors: WaitingSuccessors,
+  ) {}
 
   /** Returns an ability that a worker lacks, and that some unfinished job of its group needs. */
   missingAbilityOf(
@@ -79,7 +83,10 @@ export class PostponedJobs {
     const { machine } = this;
     const { offset } = message;
     if (mustAwaitSameId(machine, owner, message)) {
-      defer(owner, offset, awaitedCountOf(machine, machine.group(owner.group)!), round);
+      const count = awaitedCountOf(machine, machine.group(owner.group)!);
+      const untilMs = defer(owner, offset, count, round);
+      const awaited = jobAwaitedByMessage(machine, owner, message);
+      if (awaited !== null) this.successors.add({ owner, offset, untilMs }, awaited);
       return true;
     }
     const needed = unmetNeedOf(worker, machine.records.get(owner.number, offset));
@@ -145,10 +152,12 @@ export class PostponedJobs {
   }
 }
 
-function defer(owner: SharePartition, offset: number, jobCount: number, round: Round): void {
+/** Returns the job's new due time. */
+function defer(owner: SharePartition, offset: number, jobCount: number, round: Round): number {
   const delayMs = Math.min(Math.max(jobCount * DELAY_PER_JOB_MS, MIN_DELAY_MS), MAX_DELAY_MS);
   const untilMs = roundedDueTime(round.nowMs, delayMs);
   round.changes.add(owner.number, "defer", offset, offset + 1, { untilMs });
+  return untilMs;
 }
 
 /** Returns what a worker lacks to run a job, or null if it may get the job. */

@@ -12,6 +12,8 @@ import { lifetimeOf } from "./job_record.ts";
 import type { StepState } from "./step_context.ts";
 
 export interface AwaitedJob {
+  readonly sharePartition: number;
+  readonly offset: number;
   readonly address: string;
   readonly isCancelled: boolean;
 }
@@ -37,8 +39,17 @@ export function mustAwaitSameId(
 ): boolean {
   if (message.key !== null && state.group(owner.group)!.settings.ordered) return false;
   if (isCancelling(state, owner.number, message.offset)) return true;
+  return jobAwaitedByMessage(state, owner, message) !== null;
+}
+
+/** Like {@link jobAwaitedBy}, for a due job that the current round may have admitted. */
+export function jobAwaitedByMessage(
+  state: StepState,
+  owner: SharePartition,
+  message: BatchRecord,
+): AwaitedJob | null {
   const id = idIn(message);
-  return id !== null && awaitedWithId(state, owner, message.offset, id) !== null;
+  return id === null ? null : awaitedWithId(state, owner, message.offset, id);
 }
 
 /** Returns the job with the same id that a job waits for, or null if it waits for none. */
@@ -80,7 +91,8 @@ function awaitedWithId(
       continue;
     }
     const { topic, partition } = state.sharePartition(sharePartition)!;
-    return { address: formatJobAddress({ topic, partition, offset }), isCancelled };
+    const address = formatJobAddress({ topic, partition, offset });
+    return { sharePartition, offset, address, isCancelled };
   }
   return null;
 }

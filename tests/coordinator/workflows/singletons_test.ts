@@ -131,6 +131,27 @@ Deno.test("a job waits for a followed one although the follower was cancelled an
     assertEquals(effects, ["+long", "-long", "+c", "-c"]);
   }));
 
+Deno.test("a successor is due as soon as its predecessor has ended, but not before its own delay", () =>
+  singletonScenario(async ({ add, client: { clock }, deploy, orders, reaches, wait }) => {
+    const times = {};
+    await deploy(1, async (job) => {
+      if (job.data === "marked") await job.sleep("pause", 3_600_000);
+      if (job.data === "old") await wait(3_000);
+      times[job.data] = clock.monotonicMs();
+    }, { concurrency: 4 });
+    // Each marked job prolongs the postponements.
+    const others = (more) =>
+      orders.addMany(Array.from({ length: 200 }, (_, at) => ({ id: `${at}`, ...more })));
+    await reaches((await others({ data: "marked" })).at(-1), "suspended");
+    await others({ data: "later", singleton: "follow" });
+    for (const [mode, delayMs] of [["follow", 0], ["replace", 0], ["follow", 10_000]]) {
+      await reaches(await add("old", mode), "running");
+      await (await add("new", mode, { delayMs })).result();
+      const gapMs = times.new - times.old;
+      assert(delayMs > 0 ? gapMs > 5_000 : gapMs >= 0 && gapMs < 300, `${mode}: ${gapMs} ms`);
+    }
+  }));
+
 Deno.test("replace, and a cancellation by id, also reach the job that the holder follows", () =>
   singletonScenario(async ({ add, start, reaches, orders }) => {
     await start();
