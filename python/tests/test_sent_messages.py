@@ -72,6 +72,23 @@ def test_run_job_agrees(form):
     assert sent_by(form, importing) == [0, 1, 2, 3, 4, "begun"]
 
 
+def test_a_cursor_may_be_changed_in_place(form):
+    def resuming(inbox):
+        async def handler(job):
+            async def one_row(step):
+                if (position := job.saved("position", {"row": 0}))["row"] < 2:
+                    step.send(inbox, position["row"])
+                    position["row"] += 1
+                    await job.save("position", position)
+                    raise OSError("connection timeout")
+
+            await job.step("import", one_row)
+
+        return handler
+
+    assert sent_by(form, resuming) == [0, 1]
+
+
 def test_a_worker_that_does_not_know_the_cursor_gets_no_such_job(client, releases):
     queue = releases.deploy(asking(client.queue(f"{releases.name}-inbox")), 1)
     job = reaches(queue.add(None), "suspended")

@@ -2,6 +2,7 @@
 
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { visible } from "../../base/text/visible.ts";
+import { parsedJson } from "../jobs/job_json.ts";
 import { requireKnownOptions } from "../options.ts";
 import { MessageList, outgoingOf } from "./message_list.ts";
 import type { Scope } from "./message_scopes.ts";
@@ -90,7 +91,8 @@ export class CursorCalls {
     // A stored cursor lets an unchanged handler resume behind any step.
     state.uncalled.excuseAll();
     if (state.names.lastReplayed?.position !== cursor.position - 1) this.readBeforeStep.add(name);
-    return cursor.value;
+    // A loop may change the value in place, and its next save must still differ from the stored one.
+    return parsedJson(storable(state.host, cursor.value, name), state.host.values);
   }
 
   private store(

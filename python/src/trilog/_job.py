@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import copy
 import functools
 import inspect
 import math
@@ -152,7 +153,8 @@ class BaseJob(Generic[Input]):
     def saved(self, name: str, default: Any = None) -> Any:
         """Returns the value that this or an earlier attempt has last saved."""
         cursor = self._steps.saved(name)
-        return default if cursor is None else cursor.value
+        # A loop may change the value in place, and its next save must differ from the stored one.
+        return default if cursor is None else copy.deepcopy(cursor.value)
 
     def waive(self, name: str) -> bool:
         """Lets the job go on without calling a stored step or wait, and returns whether it has one.

@@ -61,6 +61,17 @@ const CASES = {
       send("out", "begun");
       return importRows(job, send);
     })],
+  "messages before the save of a cursor that is changed in place": [
+    ROWS.slice(0, 3),
+    (job) =>
+      job.step("import", async ({ send }) => {
+        const position = job.saved("position") ?? { row: 0 };
+        if (position.row === 3) return;
+        send("out", `row ${position.row++}`);
+        await job.save("position", position);
+        throw new Error("connection timeout");
+      }),
+  ],
   "messages before a save whose cursor is never read": [
     ["a"],
     (job) =>
