@@ -70,6 +70,30 @@ def test_a_call_is_no_condition_even_if_its_error_is_caught(method):
     assert "used as a condition. Put await" in str(ended.errors[0])
 
 
+@pytest.mark.parametrize("method", sorted(set(CALLS) - {"step", "save"}))
+def test_a_wait_that_is_kept_in_a_variable_cannot_succeed(method):
+    async def handler(job):
+        approval = CALLS[method](job)
+        if approval is not None:
+            await job.step("pay", one)
+
+    ended = run(handler)
+    assert ended.state == "dead"
+    assert f"Cannot call job.{method}" in str(ended.errors[0])
+
+
+def test_a_handler_that_has_caught_a_failure_need_not_await_its_wait():
+    async def handler(job):
+        approval = job.wait_for("approved")
+        try:
+            await job.step("ask", flaky(9, trilog.PermanentError))
+        except trilog.StepError:
+            return "unreachable"
+        return await approval
+
+    assert run(handler).result == "unreachable"
+
+
 def test_a_call_passes_for_a_coroutine():
     async def handler(job):
         call = job.step("a", one)
@@ -105,6 +129,14 @@ async def cancels_a_task(job):
     asyncio.create_task(job.wait_for("a")).cancel()
 
 
+async def prints_a_task(job):
+    task = asyncio.create_task(job.step("a", one))
+    repr(task)
+    await asyncio.sleep(0)
+    repr(task)
+    await task
+
+
 async def awaits_later(job):
     later = job.step("a", one)
     await job.sleep("pause", 1)
@@ -125,7 +157,7 @@ async def calls_from_a_thread(job):
 
 
 @pytest.mark.parametrize(
-    "handler", [closes, cancels_a_task, awaits_later, gathers, calls_from_a_thread]
+    "handler", [closes, cancels_a_task, prints_a_task, awaits_later, gathers, calls_from_a_thread]
 )
 def test_correct_code_is_left_alone(handler, caplog):
     assert (run(handler, version=1).state, caplog.text) == ("done", "")

@@ -731,6 +731,9 @@ class AsyncJob(BaseJob[Input]):
         finally:
             uncalled.note_call(name)
 
+    def _check_unawaited(self) -> None:
+        """Follows the handler's return. Only `WatchedJob` knows the calls that it has left."""
+
     async def _call(self, handler: Callable[[Any], Any]) -> Any:
         """See `Job._call`."""
         lazy = self._lazy_steps
@@ -744,6 +747,7 @@ class AsyncJob(BaseJob[Input]):
             # A task that the handler has just created may not have called its step yet.
             if self._attempt.end_reason is None and has_ready_work(asyncio.get_running_loop()):
                 await asyncio.sleep(0)
+            self._check_unawaited()
             if lazy.end_if_unused():
                 return result
             await self._await_stored_calls()

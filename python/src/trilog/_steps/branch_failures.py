@@ -32,6 +32,10 @@ class BranchFailures:
     def note_raise(self, step: str, called: dict[str, None]) -> None:
         self._raised.append(_Raised(step, current_task(), frozenset(called)))
 
+    @property
+    def has_raised(self) -> bool:
+        return bool(self._raised)
+
     def is_excused(self, step: str) -> bool:
         """A handler that has caught one failure may leave its earlier calls unawaited."""
         # Nothing shows a race among threads, so each of several may be its loser.

@@ -52,5 +52,11 @@ class WatchedJob(AsyncJob[Input]):
             calls.end_moment()
             self._unawaited = None
 
+    def _check_unawaited(self) -> None:
+        calls = self._unawaited
+        # A handler that has caught a failure may leave its earlier calls unawaited.
+        if calls and calls.unstarted_waits and not self._lazy_steps.get().branches.has_raised:
+            calls.require_started_waits()
+
     def _note_mistake(self, error: Exception) -> None:
         self._lazy_steps.get().note_mistake(error)
