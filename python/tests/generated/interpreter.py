@@ -282,7 +282,9 @@ class Interpreter:
                 children = [_PARTS.child(f"{name} child {at}") for at in range(part["count"])]
                 return [child.result for child in await self._call(job.children, name, children)]
             case "timeout":
-                step = partial(self._store, job, name, lambda _: self._hang())
+                step = partial(self._store, job, name, lambda _: self._outlast_timer())
+                if not self._form.can_cancel:
+                    self.reactions.append("left a thread")
                 await self._form.wait(
                     list(map(self._form.spawn, [step, partial(self._pause, 200)]))
                 )
@@ -301,6 +303,11 @@ class Interpreter:
 
     async def _send(self, sender, text):
         sender.send(TOPIC, text)
+
+    async def _outlast_timer(self):
+        """A return waits for a thread, whereas a `TimeoutError` leaves it after 30 seconds."""
+        await (self._hang() if self._form.can_cancel else self._pause(60_000))
+        return 1
 
     async def _hang(self):
         await self._form.wait([self._form.future()])

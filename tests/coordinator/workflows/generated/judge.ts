@@ -7,7 +7,15 @@ import { equal } from "@std/assert";
 import { FAILURES_CURSOR } from "../../../../lib/client/workflows/deferred_failures.ts";
 import { SENT_CURSOR } from "../../../../lib/protocol/jobs/library_entries.ts";
 import type { Mistake } from "./mistakes.ts";
-import { flattened, isParallel, isRace, type Part, partsOf, type Program } from "./programs.ts";
+import {
+  flattened,
+  isParallel,
+  isRace,
+  isWait,
+  type Part,
+  partsOf,
+  type Program,
+} from "./programs.ts";
 
 /**
  * What happens at one point of a handler. Only a `wait` happens in every run. The handler itself asks
@@ -37,7 +45,7 @@ export interface Outcome {
    * cancellation (`started` a step), or after a sibling's failure (`rejected` its job). The
    * handler `saw` an error that a retry would have cured, or a step `overtook` its compensation, or the
    * handler `compensated` for a step that a timer had beaten. After a rollback, the job has `written`
-   * to its record.
+   * to its record. A handler that has `left a thread` in a step must still store that step.
    */
   readonly reactions: string[];
   /** How often each step has declined. */
@@ -75,13 +83,15 @@ class Declined {
 class Expectation {
   readonly steps: Record<string, unknown> = {};
   readonly messages: string[] = [];
-  /** The messages that are sent at the next wait, or else only if the job is done. */
-  readonly ofAttempt = new Set<string>();
+  /** The handler's own messages that no wait has followed, which leave only if the job is done. */
+  unsent: string[] = [];
   readonly lines: string[] = [];
+  private waitCount = 0;
 
   constructor(
     private readonly program: Program,
     private readonly outcome: Outcome,
+    private readonly interruption: Interruption | null = null,
   ) {}
 
   /** Returns the job's result, or the failure of which it dies. */
@@ -93,8 +103,28 @@ class Expectation {
   of(part: Part, round: string, isBranch = false): unknown {
     const logs = !("parts" in part) && !(isBranch && part.kind === "step");
     if (logs) this.lines.push(`before ${part.id}${round}`);
+    const { kind, point = "" } = this.interruption ?? {};
+    // The point is `before NAME`, or `in NAME page N` in a cursor's loop.
+    if (kind === "wait" && point.split(" ")[1] === part.id + round) this.wait();
     const value = this.valueOf(part, round);
+    // A loop that is stopped after its only save resumes behind the wait that follows that save.
+    const skipsWait = kind === "stop" && part.pages === 1 && point === `after ${part.id}${round} 1`;
+    if (isWait(part) && !skipsWait) this.wait();
     if (logs) this.lines.push(`after ${part.id}${round}`);
+    return value;
+  }
+
+  private wait(): void {
+    this.unsent = [];
+    this.waitCount += 1;
+  }
+
+  /** A wait begins when the run is idle, so it follows every message of the other branches. */
+  private ofBranch(part: Part, round: string, siblings: { afterWait?: string[] }): unknown {
+    const { waitCount } = this;
+    const value = this.settled(() => this.of(part, round, true));
+    if (this.waitCount > waitCount) siblings.afterWait = [...this.unsent];
+    else if (siblings.afterWait) this.unsent = [...siblings.afterWait];
     return value;
   }
 
@@ -108,7 +138,7 @@ class Expectation {
         if (part.send !== null) this.messages.push(name);
         return this.steps[name] = [name, part.send !== null];
       case "send":
-        this.ofAttempt.add(name);
+        this.unsent.push(name);
         this.messages.push(name);
         return [name];
       case "cursor":
@@ -130,6 +160,7 @@ class Expectation {
         return [name, ...children];
       }
       case "timeout":
+        if (this.outcome.reactions?.includes("left a thread")) this.steps[name] = 1;
         return [name];
       case "loop": {
         const ofRound = (_, at) => this.of(part.parts[0], `${round}.${at}`);
@@ -147,9 +178,11 @@ class Expectation {
         return [name, hasFailed ? recovery : value];
       }
       case "all":
+      case "group":
       case "later":
       case "settled": {
-        const values = part.parts.map((one) => this.settled(() => inner(one)));
+        const siblings = {};
+        const values = part.parts.map((one) => this.ofBranch(one, round, siblings));
         const failures = values.filter((value) => value instanceof Declined);
         if (failures.length > 0 && part.kind !== "settled") {
           throw new Declined(failures.flatMap(({ steps }) => steps));
@@ -328,7 +361,7 @@ export function problemOf(
   const mustDelay = (kind === "retry" || kind === "release") && !hasRivals &&
     Object.keys(winners).length === 0;
   if (mustDelay && `${delays}` !== `${kind} ${CHOSEN_DELAY_MS}`) return `it reports [${delays}]`;
-  const expectation = new Expectation(program, outcome);
+  const expectation = new Expectation(program, outcome, interruption);
   const result = expectation.ofProgram();
   const dies = result instanceof Declined;
   if (dies ? state !== "dead" || error !== "declined" : state !== "done") {
@@ -337,11 +370,9 @@ export function problemOf(
   const changed = Object.entries(winners).find(([, { length }]) => length > 1);
   if (changed) return `race ${changed[0]} was won by ${changed[1].join(" and by ")}`;
   if (repeated.length > 0 && kind !== "stop") return `step ${repeated} ran twice`;
-  const { [INSERTED_WAIT]: _, [FAILURES_CURSOR]: _cursor, [SENT_CURSOR]: sentAt, ...steps } =
+  const { [INSERTED_WAIT]: _, [FAILURES_CURSOR]: _cursor, [SENT_CURSOR]: _sent, ...steps } =
     outcome.steps;
-  // Only the order of a dying job's branches decides whether a wait has followed a message.
-  const isUnsent = (one: string) =>
-    dies && expectation.ofAttempt.has(one) && !(sentAt && outcome.messages.includes(one));
+  const isUnsent = (one: string) => dies && expectation.unsent.includes(one);
   const pairs = {
     result: [outcome.result, dies ? null : result],
     steps: [steps, expectation.steps],

@@ -374,12 +374,8 @@ function markPlacesForWaits(part: Part, mayWait: boolean): void {
   }
 }
 
-/**
- * With threads, each branch is the task of a pool, in which `job.send` outside steps is a mistake. A
- * thread cannot be cancelled either, so a handler's return waits for a step that hangs.
- */
+/** With threads, each branch is the task of a pool, in which `job.send` outside steps is a mistake. */
 export function suitsThreads(body: Part): boolean {
-  if (flattened(body).some(({ kind }) => kind === "timeout")) return false;
   return !flattened(body).filter(isParallel).flatMap(flattened)
     .some((part) => part.kind === "send" || part.kind === "cursor" && part.send === "job");
 }
