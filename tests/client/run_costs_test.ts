@@ -83,11 +83,16 @@ Deno.test("a job that has ended without a state treats late calls like any job t
       late = job;
     }, (line) => warnings.push(line))();
     assertThrows(() => late.send("mail", 1), Error, "the job has already completed");
-    assertEquals(warnings, []);
     let hasRun = false;
+    // Nothing handles this rejection, which must not end the process.
+    void Promise.resolve().then(() => late.send("mail", 1));
     void late.step("late", () => hasRun = true);
     await new Promise((resolve) => setImmediate(resolve));
     assertEquals(hasRun, false);
+    const refused = warnings.map((line) =>
+      /Cannot (.*): the job has already completed/.exec(line)[1]
+    );
+    assertEquals(refused, ["send a message to mail", 'run step "late"', "send a message to mail"]);
   }
 });
 

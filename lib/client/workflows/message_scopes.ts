@@ -95,7 +95,8 @@ export class MessageScopes {
   private readonly unstoredSteps = new Set<Scope>();
   /** The calls by the values that they have returned. */
   private readonly requeues = new Map<unknown, RequeueCall>();
-  private isJobDone = false;
+  /** It is set when the attempt is about to complete its job. */
+  isJobDone = false;
 
   constructor(readonly attempt: Scope) {}
 
@@ -200,13 +201,6 @@ export class MessageScopes {
 
   /** With `atEnd`, the message waits for the end of the job. */
   add(scope: Scope, outgoing: Outgoing, atEnd?: { readonly ifDead: boolean }): void {
-    // The messages of a step that has lost a race are discarded with its value.
-    if (this.isJobDone && scope === this.attempt) {
-      const reason = "the job has already completed. Await the code that sends the message " +
-        "before the handler returns";
-      const action = `Cannot send a message to ${outgoing.message.topic}`;
-      throw new TrilogError("fenced", `${action}: ${reason}`);
-    }
     if (scope.state === "returned") {
       const reason = "its function has returned already. Await the code that sends the message";
       throw invalidCall("send a message in step", scope.stepName!, reason);
@@ -241,11 +235,6 @@ export class MessageScopes {
     const reason = "it was called through a limiter, a pool or a callback while several steps " +
       "were running, so its messages are unknown. Pass them to job.save, in its option messages";
     throw invalidCall("save cursor", cursor, reason);
-  }
-
-  /** Is called when the attempt is about to complete its job. */
-  complete(): void {
-    this.isJobDone = true;
   }
 }
 

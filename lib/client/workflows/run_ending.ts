@@ -69,7 +69,7 @@ export class RunEnding {
   noteDoneWithoutCalls(): void {
     this.state.phase = "returned";
     this.state.isOver = true;
-    this.state.scopes.complete();
+    this.state.scopes.isJobDone = true;
   }
 
   /** Settles once the run has nothing left to start, so that no step runs twice. */
@@ -100,7 +100,7 @@ export class RunEnding {
     }
     if (state.scopes.attempt.messages.length > 0) await state.prepare(state.scopes.attempt);
     if (state.host.job.endReason !== null) return ending.output;
-    state.scopes.complete();
+    state.scopes.isJobDone = true;
     return ending.output;
   }
 

@@ -1,15 +1,17 @@
 /** This module runs the steps of one attempt, and stores their values and messages. */
 
+import { TrilogError } from "../../base/errors.ts";
 import { visible } from "../../base/text/visible.ts";
 import { parsedJson } from "../jobs/job_json.ts";
 import { flagOption, integerOption, numberOption, requireKnownOptions } from "../options.ts";
+import { tolerateUnhandled } from "../system_rejections.ts";
 import { outgoingOf } from "./message_list.ts";
 import type { Scope } from "./message_scopes.ts";
 import type { RaceWatch } from "./race_watch.ts";
 import { endedError, type RunState, type Task } from "./run_state.ts";
 import { stepArgument } from "./step_argument.ts";
 import { invalidCall } from "./step_names.ts";
-import { storableResult } from "./step_requests.ts";
+import { never, storableResult } from "./step_requests.ts";
 import { StepTry } from "./step_try.ts";
 import type {
   Destination,
@@ -54,6 +56,11 @@ export class StepCalls {
     if (ended !== undefined) return state.replay(ended);
     state.host.job.ownLog.endReplay();
     if (state.setsFailureAside) {
+      if (state.scopes.isJobDone) {
+        this.refuseLate(`run step ${visible(name)}`);
+        // A `catch` must not compensate for a step that has not run.
+        return never();
+      }
       state.requireCheckedChildren();
       const { retries, timeoutMs } = options === undefined
         ? NO_LIMITS
@@ -76,10 +83,26 @@ export class StepCalls {
     state.checked(() => {
       const outgoing = outgoingOf(state.host, topic, value, options);
       const sender = scope ?? state.scopes.implied();
-      if (sender === state.scopes.attempt) state.requireCheckedChildren();
+      // The messages of a step that has lost a race are discarded with its value.
+      if (sender === state.scopes.attempt) {
+        if (state.scopes.isJobDone) {
+          throw this.refuseLate(`send a message to ${outgoing.message.topic}`);
+        }
+        state.requireCheckedChildren();
+      }
       state.scopes.add(sender, outgoing);
       state.trace?.create(outgoing.message);
     });
+  }
+
+  /** Nothing awaits such a caller, so its error is logged, and does not end the process. */
+  private refuseLate(action: string): TrilogError {
+    const message = `Cannot ${action}: the job has already completed. Await the code that makes ` +
+      "this call before the handler returns";
+    const error = new TrilogError("fenced", message);
+    tolerateUnhandled(error);
+    this.state.warn(`has refused a call. ${message}`);
+    return error;
   }
 
   private sendAtEnd(topic: Destination, value: unknown, given: SendAtEndOptions, scope: Scope) {
