@@ -288,7 +288,7 @@ export const ERROR_SECTIONS: readonly ErrorSection[] = [{
     ],
     no_such_step: [
       "The job has stored no value for a step or a cursor with this name, or it is finished.",
-      "Check the name with `trilog job show`. The steps of a finished job are in its history.",
+      "Check the name with `trilog job show`. Read a large value before the job finishes.",
     ],
     no_such_schedule: [
       "The topic has no schedule with this name.",

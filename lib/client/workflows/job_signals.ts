@@ -6,6 +6,7 @@ import { sentence } from "../../base/text/sentence.ts";
 import { groupNoun } from "../../protocol/nouns.ts";
 import {
   COORDINATOR_TOPIC,
+  hasEnded,
   isWaitKind,
   jobTimelineMethod,
   largeValuesIn,
@@ -16,6 +17,7 @@ import {
   type ShownChild,
   type ShownLifetime,
   signalJobMethod,
+  type WireJobStatus,
   type WireTimeline,
 } from "../../protocol/mod.ts";
 import type { PartitionRequests } from "../connection/access.ts";
@@ -143,7 +145,7 @@ export async function readTimeline(
 export async function readStepValue(
   access: Access & Pick<PartitionRequests, "clock">,
   group: string,
-  address: PinnedAddress,
+  address: PinnedAddress & Pick<WireJobStatus, "state">,
   name: string,
 ): Promise<string | null> {
   const step = (await readTimelinePages(access, group, address)).steps.find((one) =>
@@ -151,8 +153,9 @@ export async function readStepValue(
   );
   if (step === undefined) {
     const action = `Cannot read step ${visible(name)} of job ${formatJobAddress(address)}`;
-    const reason = "the job has stored no value under that name. The steps of a finished job are " +
-      "only in its history";
+    const reason = hasEnded(address.state) && address.state !== "dead"
+      ? "the job is finished. Its history has its steps, but not their large values"
+      : "the job has stored no value under that name. Its timeline lists the names";
     throw new TrilogError("no_such_step", `${action}: ${reason}`);
   }
   const references = largeValuesIn([step]);

@@ -49,7 +49,8 @@ export class StepNames {
         ? "the handler has used this name already, for a step that has failed permanently. A " +
           "worker retries steps itself, so remove your own retry loop around this step, or " +
           "add the attempt number to its name"
-        : "the handler has used this name already. In a loop, give each item its own name";
+        : "the handler has used this name already. In a loop, give each item its own name" +
+          (kind === "signal" ? ", and pass the name of the signal in the option signals" : "");
       throw invalidCall(action, name, reason);
     }
     if (kind === "cursor") return ended;

@@ -81,6 +81,8 @@ class Names:
             reason = (
                 "the handler has used this name already. In a loop, give each item its own name"
             )
+            if kind == "signal":
+                reason += ", and pass the name of the signal in the option signals"
             if name in self._failed:
                 reason = (
                     "the handler has used this name already, for a step that has failed "
