@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 from urllib.parse import unquote_to_bytes
 
 from .. import _redirection
-from .._clock import monotonic
+from .._clock import monotonic, wall
 from .._errors import TrilogError
 from .._options import Fields
 from .._requests import Operation, Pause, Request, T
@@ -146,7 +146,7 @@ class _MemoryStore:
         entry, expires_at = self._entries[key], None
         if entry.expires < math.inf:
             left = timedelta(seconds=entry.expires - monotonic())
-            expires_at = (datetime.now(UTC) + left).isoformat()
+            expires_at = (datetime.fromtimestamp(wall(), UTC) + left).isoformat()
         value = {"value_base64": entry.value_base64, "revision": entry.revision}
         return {**_key_fields(key), **value, "expires_at": expires_at}
 
