@@ -35,7 +35,7 @@ LOCAL = {
         "child",
         "close",
     ),
-    *("reader", "watch_lock", "seek"),
+    *("reader", "watch_lock", "seek", "slots"),
     *("handler", "middleware", "on_error", "on_dead"),
 }
 #: The required arguments, by the name of the parameter, and further ones by that of the method.

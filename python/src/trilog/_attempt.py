@@ -195,7 +195,10 @@ class Attempt:
                 fields["awaits_repair"] = self._awaits_repair(cause)
         try:
             self.log.end()
-            if self.trace is not None:
+            if self.trace is not None and self.is_cancelled and route == "release":
+                cancellation = TrilogError("fenced", "Cannot finish the job: it was cancelled")
+                self.trace.end(None, cancellation, is_last=self.is_last)
+            elif self.trace is not None:
                 self.trace.end(route, cause, is_last=self.is_last)
         finally:
             self.reporter.report(self, route, fields)
