@@ -123,8 +123,9 @@ Deno.test("only the permanent failure of a child reaches its parent before a rep
     await world.sleep(150_000);
     const { steps: [step] } = await world.ok(`GET ${GROUP}/job/timeline?id=p`);
     assertEquals(step.children.map((child) => child.awaits_retry), [undefined, true, true, true]);
-    await world.ok(`POST ${GROUP}/jobs/retry`, { state: "dead" });
-    for (const _ of children) await post("done", await take());
+    const { count, reported } = await world.ok(`POST ${GROUP}/jobs/retry`, { state: "dead" });
+    assertEquals([count, reported], [3, 1]);
+    for (let done = 0; done < count; done += 1) await post("done", await take());
     const { steps: [{ value }] } = await take();
     assertEquals(value.map(({ state }) => state), ["dead", "done", "done", "done"]);
   }));

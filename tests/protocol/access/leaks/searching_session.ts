@@ -54,6 +54,7 @@ function httpSelections({ queue, group = queue, offset, id, largeValues }: Targe
   return [
     { ...common, address: `${queue}/0/${offset}` },
     { ...common, id },
+    ...largeValues?.map(({ name }) => ({ ...common, id, name })) ?? [],
     ...logs.map((subject) => ({ subject })),
   ];
 }
