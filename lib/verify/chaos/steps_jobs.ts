@@ -80,12 +80,12 @@ export class Handlers {
 
   async runPart(job: QueueJob<Part>): Promise<string> {
     await this.step(job, "pack");
-    this.sendLast(job);
-    if (job.data.ending === "dead") throw new PermanentError("This part is meant to die");
     if (job.data.ending === "cancelled") {
       this.toCancel.add(job.address);
       await job.waitFor("cancellation");
     }
+    this.sendLast(job);
+    if (job.data.ending === "dead") throw new PermanentError("This part is meant to die");
     return job.data.name;
   }
 
