@@ -17,7 +17,7 @@ const SESSION = { sessionTimeoutMs: 1_000 };
 async function start() {
   const cluster = await VirtualCluster.start(1, { managers: 1, brokers: 1 });
   const { client, clock, process } = cluster.program;
-  clock.yieldIfBusy = busyLoopYielder(clock);
+  client.clock.yieldIfBusy = busyLoopYielder(clock);
   await cluster.settle(cluster.createTopic("t"));
   const producer = client.producer();
   await cluster.settle(Promise.all(times(() => producer.send("t", { value: "m" }))));
