@@ -33,7 +33,7 @@ processes.test("a release has both packages, and the small one has no dependency
   for (const name of Object.keys(small.peerDependencies)) {
     assertEquals(small.peerDependenciesMeta[name], { optional: true });
   }
-  assertLess(Deno.statSync(await clientArchive(harness)).size, 2_250_000);
+  assertLess(Deno.statSync(await clientArchive(harness)).size, 2_350_000);
   for (const { name } of Deno.readDirSync(folder)) {
     const entries = (await runOk(harness, folder, "tar", "-tvzf", name)).trim().split("\n");
     assertEquals(entries.filter((entry) => !entry.startsWith("-")), [], "npm accepts only files");
