@@ -109,7 +109,7 @@ def test_an_old_missed_start_causes_no_pause():
 
 @pytest.mark.parametrize(("fields", "wanted"), [({}, 26), ({"fair": True}, 7)])
 def test_a_fair_queue_prefetches_fewer_jobs(clock, fields, wanted):
-    queue, assignment = queue_with(Turns(START_SECONDS), ["first"], 1)
+    queue, _ = queue_with(Turns(START_SECONDS), ["first"], 1)
     queue._demand._prefetch = 1_000
     queue._demand.record_run(1 / 256)
     queue.receive({"jobs": [], "may_prefetch": True, **fields}, 0)

@@ -58,7 +58,7 @@ processes.test("the command line shows a job's timeline, signals it, and runs it
   const sent = await harness.run([...early.split(" "), "--bootstrap", address]);
   assertEquals(sent.stdout, 'sent signal "early" to job "order-1"\n');
   assertStringIncludes(sent.stderr, 'the job is waiting for "yes" or "no". It keeps "early"');
-  assertEquals(JSON.parse(await run(early, "--json")).stored, false);
+  assertEquals(JSON.parse(await run(early, "--json")).stored, true);
   // Any new signal makes the job run again, because its handler may now wait for that name.
   job = await take();
   await call("wait", { job, ...review });

@@ -54,7 +54,9 @@ skippedIf(path === null).test(
     await page.click("button:text-is('Retry all')");
     await page.uncheck("dialog input[type=checkbox]");
     await page.click(CONFIRM);
-    await page.waitForSelector(".notice:has-text('was retried, although')");
+    await page.waitForSelector(
+      ".notice:has-text('Retried 1 job'):not(:has-text('was not retried'))",
+    );
     assertEquals(errors, []);
   },
 );
