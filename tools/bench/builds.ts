@@ -6,8 +6,8 @@
  *
  *     --only LOAD,...   any of jobs, results, steps, children, ids, ids-one-server, delays, failovers,
  *                       http, trickle, bulk, sqs, commands, python, python-worker, backlog,
- *                       lean-backlog, everyday, which needs Node.js, and steady, which needs Go
- *                       (default: all)
+ *                       lean-backlog, three-steps, everyday, which needs Node.js, and steady, which
+ *                       needs Go (default: all)
  *     --starts N        how often the servers are started afresh (default 4)
  *     --rounds N        the number of measurements after each start (default 5)
  *     --kills N         the number of failovers of each build, after a single start (default 100)
@@ -18,6 +18,7 @@
  * - `jobs` is a backlog without results, and `python-worker` gives one to a Python worker.
  * - `backlog` and `lean-backlog` run 50,000 waiting jobs on one server, with ten workers in one process
  *   that run 100 each at a time. The second has `history: false` and `keepResultsMs: 0`.
+ *   `three-steps` is a backlog of 10,000 jobs with three steps each.
  * - `ids` and `ids-one-server` let 1,000 concurrent callers add 10,000 jobs without ids, and then as
  *   many with new ids.
  * - `delays` adds 100 jobs that are due 13 ms apart, and measures how late their handlers start.
@@ -120,6 +121,7 @@ const LOADS: Record<string, Load> = {
   "ids-one-server": addsOn(1, "one server"),
   backlog: backlogOf("one server, a queue with its defaults", openDefaultWorkflow),
   "lean-backlog": backlogOf("one server, without a history or results", openLeanQueue),
+  "three-steps": backlogOf("one server, three steps", openDefaultWorkflow, JOBS / 5, 3),
   http: {
     rows: ["HTTP adds a second", "us of the servers' CPU time for each"],
     start: (harness, library) => httpAdds(harness, library, scaled(3_000)),
@@ -193,11 +195,11 @@ const LOADS: Record<string, Load> = {
   },
 };
 
-function backlogOf(title: string, open: OpenQueue): Load {
+function backlogOf(title: string, open: OpenQueue, jobs = JOBS, steps = 0): Load {
   return {
     rows: [`${title}: jobs of a backlog a second`],
     warmUps: 2,
-    start: (harness, library) => backlogOnOneServer(harness, library, JOBS, open),
+    start: (harness, library) => backlogOnOneServer(harness, library, jobs, open, steps),
   };
 }
 

@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { coordinatorPartitionOf } from "../../../lib/client/connection/coordinators.ts";
-import type { Client } from "../../../lib/client/mod.ts";
+import type { Client, QueueJob } from "../../../lib/client/mod.ts";
 import { COORDINATOR_TOPIC } from "../../../lib/protocol/mod.ts";
 import { type Harness, nowMs, sleep } from "../../harness/harness.ts";
 import { Servers } from "../../harness/servers.ts";
@@ -43,6 +43,7 @@ export async function backlogOnOneServer(
   library: typeof Client,
   count: number,
   open: OpenQueue,
+  steps = 0,
 ): Promise<Round> {
   const { client } = await startOneServer(harness, library);
   const queue = open<string, string>(client, QUEUE_NAME);
@@ -54,8 +55,13 @@ export async function backlogOnOneServer(
       if ((left -= 1) === 0) finished.resolve();
       return data;
     };
+    const withSteps = async (job: QueueJob<string>) => {
+      for (let at = 0; at < steps; at += 1) await job.step(`step ${at}`, () => at);
+      return handler(job);
+    };
+    const run = steps === 0 ? handler : withSteps;
     const startMs = nowMs();
-    const workers = Array.from({ length: 10 }, () => queue.process(handler, { concurrency: 100 }));
+    const workers = Array.from({ length: 10 }, () => queue.process(run, { concurrency: 100 }));
     await finished.promise;
     await Promise.all(workers.map((worker) => worker.stop()));
     return [count / (nowMs() - startMs) * 1_000];
