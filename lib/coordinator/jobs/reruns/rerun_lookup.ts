@@ -75,20 +75,6 @@ export function withoutReported(
   return { kept, reported: removed };
 }
 
-/** Returns the parts of a range of dead jobs without those that {@link countDead} counts. */
-export function revivable<Jobs extends { readonly from: number; readonly to: number }>(
-  records: GroupMachine["records"],
-  sharePartition: number,
-  jobs: Jobs,
-): Jobs[] {
-  const gaps = records.within(sharePartition, jobs.from, jobs.to)
-    .filter((record) => record.lifetime?.isCleanedUp || isReportedChild(record))
-    .map(({ offset }) => offset);
-  return [...gaps, jobs.to]
-    .map((to, at) => ({ ...jobs, from: at === 0 ? jobs.from : gaps[at - 1] + 1, to }))
-    .filter(({ from, to }) => from < to);
-}
-
 /** Counts such children, and the jobs that refuse retries, among the dead jobs without a dead letter. */
 export function countDead(
   machine: GroupMachine,

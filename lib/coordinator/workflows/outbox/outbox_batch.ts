@@ -1,9 +1,9 @@
 /** The first messages of an outbox's queue become the batch and the ids of one request. */
 
-import { concatBytes } from "../../../base/encoding/bytes.ts";
+import { charactersOf, concatBytes } from "../../../base/encoding/bytes.ts";
 import { truncatedSha256 } from "../../../base/encoding/sha256.ts";
 import { DEFAULT_UNIQUE_FOR_MS } from "../../../client/jobs/job_ids.ts";
-import { encodeOffsets, keyOf } from "../../../partition/id_table.ts";
+import { encodeOffsets } from "../../../partition/id_table.ts";
 import { BatchBuilder } from "../../../protocol/batch/batch_writer.ts";
 import type { OutboxIds } from "../../../protocol/batch/outbox_ids.ts";
 import { encodeChildHeader } from "../../../protocol/jobs/parent_link.ts";
@@ -22,7 +22,11 @@ export function withDistinctIds(messages: readonly OutboxMessage[]): OutboxMessa
   const seen = new Set<string>();
   return messages.filter((message) => {
     const id = uniqueIdOf(message);
-    return id === null || seen.size < seen.add(keyOf(truncatedSha256(id))).size;
+    if (id === null) return true;
+    const key = charactersOf(id);
+    if (seen.has(key)) return false;
+    seen.add(key);
+    return true;
   });
 }
 
