@@ -723,7 +723,7 @@ export class PartitionMachine implements StateMachine {
     const ids = sentIdsOf(command.ids);
     if (duplicatesAmong(ids, this.ids, timeMs).length > 0) throw refusal("ids_conflict");
     const result = this.append(batch, context);
-    // A refusal would stop the outbox, and with it the jobs whose endings would free the table.
+    // A refusal would stop the outbox, and with it the jobs that would free the table by ending.
     for (const { key, at, delayMs } of ids) {
       if (this.ids.room <= 0 && !this.ids.hasExpired(timeMs)) break;
       const expiry = idExpiryOf(timeMs, timeMs + delayMs, command.ids!.uniqueForMs, command.isHeld);

@@ -1,6 +1,6 @@
 /**
  * PURE. A handler or a step that returns a promise in a list, a generator or a function has returned
- * work that nobody will await or run.
+ * work that will never be awaited or run.
  */
 
 import { TrilogError } from "../../base/errors.ts";

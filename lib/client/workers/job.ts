@@ -360,7 +360,7 @@ export class Job {
   }
 
   /**
-   * Often nobody reads a result, so only a parent's need for it justifies failing work that is done.
+   * A result is often never read, so only a parent's need for it justifies failing work that is done.
    *
    * @internal
    */

@@ -21,7 +21,7 @@ _LAZY_MODULES = ("builtins", itertools.__name__)
 
 
 def require_finished_work(returned: object, action: str) -> None:
-    """Raises if the value holds work that nobody will await or run."""
+    """Raises if the value holds work that will never be awaited or run."""
     parts, seen = [returned], set()
     for part in parts:
         if type(part) in _SCALARS or id(part) in seen:

@@ -220,7 +220,7 @@ export class PartitionJobs {
     return this.order === null && !queue.due.isComplete ? "loading" : null;
   }
 
-  /** A job that has begun must end its work, and whoever retries a dead job wants it to run. */
+  /** A job that has begun must end its work, and a dead job is retried so that it runs. */
   private mayExpire(offset: number): boolean {
     return !hasBegun(this.recordOf(offset)) && !this.sharePartition.table.at(offset)?.wasRevived;
   }

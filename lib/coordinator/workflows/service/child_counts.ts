@@ -1,6 +1,6 @@
 /**
- * The status of a parent counts its children. The parent's record lacks the deaths of repairable
- * children, so their groups are asked, at most once a second for each parent that is being watched.
+ * The status of a parent counts its children. The parent's record does not show which repairable
+ * children are dead, so their groups are asked, at most once a second for each parent that is being watched.
  */
 
 import type { Clock } from "../../../base/time/clock.ts";

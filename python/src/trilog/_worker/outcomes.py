@@ -73,7 +73,7 @@ def complete(attempt: Attempt, job: BaseJob[Any], result: object) -> None:
 
 
 def _result_fields(attempt: Attempt, result: object) -> Fields:
-    """Often nobody reads a result, so only a parent's need justifies failing work that is done."""
+    """A result is often never read, so only a parent's need justifies failing finished work."""
     action, kind = "store the result of the job", attempt.queue.output
     try:
         stored = None if result is None else attempt.queue.values.stored(result, kind, action)
