@@ -1,5 +1,6 @@
 """These tests read partitions of a real server through both forms of the client."""
 
+import asyncio
 from concurrent import futures
 from datetime import datetime, timedelta
 
@@ -7,6 +8,7 @@ import pytest
 from both_forms import lose_first_response
 from processes import PATIENCE, fails_with
 
+import trilog
 from trilog._requests import addition, change
 
 
@@ -85,3 +87,29 @@ def test_a_callback_that_would_never_run_is_refused(either, name):
     for callback in (on_loss, "log"):
         with fails_with("invalid_argument", "on_loss"):
             either.reader(name, 0, offset=0, on_loss=callback)
+
+
+def test_a_loop_keeps_the_offset_at_the_message_in_hand(client, name, send):
+    for text in "abc":
+        send(text=text)
+    reader = client.reader(name, 0, offset=0)
+    for record in reader:
+        assert reader.offset == record.offset
+        if record.offset == 1:
+            break
+    assert reader.offset == 1
+    assert (next(reader).offset, reader.offset) == (2, 3)
+
+    async def offsets():
+        async with trilog.AsyncClient(client._transport.connection.urls) as other:
+            reader = other.reader(name, 0, offset=0)
+            async for record in reader:
+                yield reader.offset
+                if record.offset == 2:
+                    reader.stop()
+            yield reader.offset
+
+    async def collect():
+        return [offset async for offset in offsets()]
+
+    assert asyncio.run(collect()) == [0, 1, 2, 3]

@@ -36,7 +36,7 @@ Deno.test("a reader returns the messages from its offset on, and waits for more"
   world.partition("t", 0).produce("e");
   await world.settle(running);
   assertEquals(seen.at(-1), "t/0/4 e");
-  assertEquals(reader.offset, 5);
+  assertEquals(reader.offset, 4);
 });
 
 Deno.test("a reader whose offset was deleted reports an error, and continues after a seek", async () => {
@@ -164,7 +164,22 @@ Deno.test("a loop that is left early skips no message, unless its body has sough
       }
     };
     await world.settle(Promise.allSettled([run()]));
-    assertEquals([leave, reader.offset], [leave, expected]);
+    assertEquals([leave, reader.offset], [leave, leave === "seek" ? 3 : 1]);
     assertEquals((await world.settle(reader.next())).records[0].offset, expected);
   }
+});
+
+Deno.test("in a loop, the offset is never past a message that is not processed", async () => {
+  await using world = await filledWorld();
+  const controller = new AbortController();
+  const reader = readerOf(world, { from: 0, signal: controller.signal });
+  const offsets: number[] = [];
+  const run = async () => {
+    for await (const _ of reader) offsets.push(reader.offset);
+  };
+  const running = run();
+  await world.pass(1_000);
+  assertEquals([offsets, reader.offset], [[0, 1, 2, 3], 4]);
+  controller.abort();
+  await world.settle(running);
 });

@@ -50,7 +50,7 @@ import { right, tableLines } from "../../terminal/table.ts";
 import { printError, printLines, printResult, printResults } from "../../terminal/terminal.ts";
 import { counted, groupedNumber, roundedDuration } from "../../base/text/units.ts";
 import { requirePosition } from "../shared/log_position.ts";
-import { lossText } from "../shared/reading_progress.ts";
+import { lossText } from "../../client/consumer/losses.ts";
 import { newRequestId } from "../shared/managers_client.ts";
 import { deletionCommand, withClient } from "../shared/queue_client.ts";
 import { withQueueClient } from "../shared/queue_refusals.ts";

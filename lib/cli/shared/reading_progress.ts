@@ -7,14 +7,9 @@ import { listed } from "../../base/text/listed.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import type { Client } from "../../client/client.ts";
 import type { Loss } from "../../client/consumer/consumer_options.ts";
+import { lossText } from "../../client/consumer/losses.ts";
 import { Progress } from "../../terminal/progress.ts";
 import type { ResultOutput } from "../../terminal/terminal.ts";
-import { groupedNumber } from "../../base/text/units.ts";
-
-export function lossText({ topic, partition, from, to }: Loss): string {
-  return `${topic}/${partition}: any messages from offset ${groupedNumber(from)} on were lost ` +
-    `in a recovery or restore; reading continues at ${groupedNumber(to)}`;
-}
 
 /**
  * Returns a progress line, and the `onWaiting` and `onLoss` callbacks to pass to a consumer. `verb`

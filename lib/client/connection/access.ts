@@ -13,6 +13,7 @@ import type { Managers } from "./managers.ts";
 import type { Route } from "./routing.ts";
 import type { Attempt, ReceivedRequest } from "../../base/requests/received_request.ts";
 import type { Audience } from "../application_wording.ts";
+import type { WarningAccess } from "../system_stderr.ts";
 
 /**
  * The Raft group id and epoch that every request to a partition carries. The client fills them in.
@@ -110,7 +111,7 @@ export interface RequestOptions {
 }
 
 /** The part of the client that readers and consumers use. */
-export interface PartitionRequests extends Audience {
+export interface PartitionRequests extends Audience, WarningAccess {
   readonly clock: Clock;
   readonly random: Random;
   /**

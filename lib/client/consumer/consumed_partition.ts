@@ -425,7 +425,7 @@ export class ConsumedPartition {
    */
   private async readLoop(): Promise<void> {
     const seekCount = this.appliedSeekCount = this.seekCount;
-    const { maxBytes, until, signal } = this.options;
+    const { maxBytes, until, signal, onLoss } = this.options;
     const { topic, partition } = this;
     const end = until(topic, partition);
     const reader = new PartitionReader(this.access, topic, partition, {
@@ -434,7 +434,7 @@ export class ConsumedPartition {
       patienceMs: REQUEST_TIMEOUT_MS,
       signal,
       groupId: this.raftGroupId,
-      onLoss: (from, to) => this.options.onLoss({ topic, partition, from, to }),
+      ...onLoss && { onLoss: (from, to) => onLoss({ topic, partition, from, to }) },
     });
     // The position is past `until`. Either other members advanced that far, or the offset does not
     // exist.

@@ -111,7 +111,7 @@ export interface ConsumerOptions {
   readonly oldestFirst?: boolean;
   /**
    * Called when the consumer reaches offsets whose messages were lost. It then continues after
-   * them.
+   * them. By default it prints a warning.
    */
   readonly onLoss?: (loss: Loss) => void;
   /** Called with newly assigned partitions, before their first message is delivered. */
@@ -145,9 +145,12 @@ export interface StopOptions {
 /** The consumer's options with defaults applied, without the rebalance listeners. */
 export type ConsumerSettings =
   & Required<
-    Omit<ConsumerOptions, "instanceId" | "onOutOfRange" | "onAssigned" | "onRevoked" | "onLost">
+    Omit<
+      ConsumerOptions,
+      "instanceId" | "onOutOfRange" | "onLoss" | "onAssigned" | "onRevoked" | "onLost"
+    >
   >
-  & { readonly instanceId: string | null };
+  & { readonly instanceId: string | null; readonly onLoss: ConsumerOptions["onLoss"] };
 
 /** Validates the options and applies defaults. Throws `invalid_argument` for an invalid option. */
 export function consumerSettings(options: ConsumerOptions): ConsumerSettings {
@@ -168,7 +171,7 @@ export function consumerSettings(options: ConsumerOptions): ConsumerSettings {
     instanceId: instanceId === undefined ? null : nameOption("instanceId", instanceId),
     until: options.until ?? (() => Infinity),
     oldestFirst: options.oldestFirst ?? false,
-    onLoss: options.onLoss ?? (() => {}),
+    onLoss: options.onLoss,
   };
 }
 

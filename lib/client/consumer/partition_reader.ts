@@ -9,6 +9,7 @@ import { type ErrorCode, toTrilogError } from "../../base/errors.ts";
 import { readBatchHeader } from "../../protocol/batch/batch_header.ts";
 import { type BatchRecord, recordsOf } from "../../protocol/batch/batch_reader.ts";
 import type { PartitionPin, PartitionRequests } from "../connection/access.ts";
+import { warnOfLoss } from "./losses.ts";
 import { type Message, messageOf } from "./message.ts";
 import { choiceOption, integerOption } from "../options.ts";
 import type { FetchResponse } from "../../protocol/mod.ts";
@@ -45,7 +46,7 @@ export interface ReaderOptions {
   readonly onReplaced?: "restart" | "fail";
   /**
    * Called when the messages from offset `from` up to but excluding `to` were lost in an unclean
-   * recovery. Reading continues after them.
+   * recovery. Reading continues after them. By default the reader prints a warning.
    */
   readonly onLoss?: (from: number, to: number) => void;
   /**
@@ -83,12 +84,17 @@ const STEPS_PER_CHECK = 16;
 /** Reads one partition in offset order. Use `client.reader` to create it. */
 export class PartitionReader implements AsyncIterable<Message> {
   private position: number;
+  /** The offset of the message that a loop has received last, until it asks for the next one. */
+  private offsetInHand: number | null = null;
   private prefetched: Promise<FetchResponse> | null = null;
   private readonly pin: PartitionPin;
 
   /** @internal */
   constructor(
-    private readonly client: Pick<PartitionRequests, "partitionRequest" | "clock">,
+    private readonly client: Pick<
+      PartitionRequests,
+      "partitionRequest" | "clock" | "isApplication" | "warn"
+    >,
     readonly topic: string,
     readonly partition: number,
     private readonly options: ReaderOptions,
@@ -99,15 +105,18 @@ export class PartitionReader implements AsyncIterable<Message> {
     this.pin = { raftGroupId: options.groupId ?? null };
   }
 
-  /** The offset at which {@link next} continues. */
+  /**
+   * The offset at which a new reader would skip nothing. In a loop, and after the loop has been left,
+   * it stays at the message in hand until you ask for the next one.
+   */
   get offset(): number {
-    return this.position;
+    return this.offsetInHand ?? this.position;
   }
 
   /** Continues at another offset. */
   seek(offset: number): void {
     this.position = integerOption("offset", offset, 0);
-    this.prefetched = null;
+    this.offsetInHand = this.prefetched = null;
   }
 
   /**
@@ -117,19 +126,19 @@ export class PartitionReader implements AsyncIterable<Message> {
    * next call tries again.
    */
   async next(): Promise<Fetched> {
+    this.offsetInHand = null;
     const requestedOffset = this.position;
     const response = await this.responseAt(requestedOffset);
     const { startOffset, endOffset } = response;
     const records: BatchRecord[] = [];
     const fetched = { records, partition: this.partition, startOffset, endOffset };
-    const { onLoss = () => {} } = this.options;
     // A seek was made during the fetch, so the response is discarded.
     if (this.position !== requestedOffset) return fetched;
     for (const batch of response.batches) {
       const { baseOffset, offsets } = readBatchHeader(batch);
       // Offsets that compaction removed still belong to a batch, so a gap between batches means
       // loss.
-      if (baseOffset > this.position) onLoss(this.position, baseOffset);
+      if (baseOffset > this.position) this.reportLoss(this.position, baseOffset);
       for (const record of recordsOf(batch)) {
         if (record.offset >= requestedOffset) records.push(record);
       }
@@ -140,7 +149,7 @@ export class PartitionReader implements AsyncIterable<Message> {
     if (
       response.batches.length === 0 && startOffset <= requestedOffset && requestedOffset < endOffset
     ) {
-      onLoss(requestedOffset, endOffset);
+      this.reportLoss(requestedOffset, endOffset);
       this.position = endOffset;
     }
     if (this.position < endOffset) {
@@ -187,9 +196,15 @@ export class PartitionReader implements AsyncIterable<Message> {
     if (lost === undefined) return false;
     // A seek during the requests takes precedence.
     if (this.position !== offset) return true;
-    this.options.onLoss?.(offset, lost.to);
+    this.reportLoss(offset, lost.to);
     this.position = lost.to;
     return true;
+  }
+
+  private reportLoss(from: number, to: number): void {
+    const { topic, partition, options: { onLoss } } = this;
+    if (onLoss) onLoss(from, to);
+    else warnOfLoss(this.client, { topic, partition, from, to });
   }
 
   /** Returns where reading resumes after an error, or null if it does not resume. */
@@ -203,6 +218,7 @@ export class PartitionReader implements AsyncIterable<Message> {
   async *[Symbol.asyncIterator](): AsyncGenerator<Message, void, undefined> {
     let stepsInSlice = 0;
     const { signal } = this.options;
+    this.offsetInHand = null;
     while (!signal?.aborted) {
       const records = signal
         ? await this.recordsUnlessAborted(signal)
@@ -213,18 +229,24 @@ export class PartitionReader implements AsyncIterable<Message> {
         for (const record of records) {
           if (signal?.aborted) return;
           received += 1;
+          this.offsetInHand = record.offset;
           yield messageOf(this.topic, this.partition, record);
           stepsInSlice += 1;
-          if (stepsInSlice > FAST_LOOP_STEPS && stepsInSlice % STEPS_PER_CHECK !== 0) continue;
-          const turn = this.client.clock.yieldIfBusy?.();
-          if (!turn) continue;
-          await turn;
-          stepsInSlice = 0;
+          const isDue = stepsInSlice <= FAST_LOOP_STEPS || stepsInSlice % STEPS_PER_CHECK === 0;
+          const turn = isDue && this.client.clock.yieldIfBusy?.();
+          if (turn) {
+            await turn;
+            stepsInSlice = 0;
+          }
+          this.offsetInHand = null;
         }
       } finally {
         // A loop that ends early must not skip the rest of its batch. A seek by its body takes
         // precedence.
-        if (received < records.length && this.position === end) this.seek(records[received].offset);
+        if (received < records.length && this.position === end) {
+          this.position = records[received].offset;
+          this.prefetched = null;
+        }
       }
     }
   }

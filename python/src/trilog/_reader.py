@@ -2,7 +2,8 @@
 
 import base64
 import inspect
-from collections.abc import Callable
+import logging
+from collections.abc import AsyncIterator, Callable, Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any, Literal, TypedDict
@@ -18,6 +19,8 @@ from ._requests import RESPONSE_TIMEOUT, Operation, Request, path_of
 from ._store.values import json_of, text_of, whole_option
 from ._transport import Transport
 
+log = logging.getLogger("trilog")
+
 _WAIT_SECONDS = 1
 _CHOICES = {"on_behind": ("fail", "earliest", "latest"), "on_replaced": ("fail", "restart")}
 
@@ -32,7 +35,8 @@ class ReaderOptions(TypedDict, total=False):
     #: `topic_replaced`. "restart" continues at the first message of the new topic.
     on_replaced: Literal["fail", "restart"]
     #: Called when the messages from the first offset up to but excluding the second were lost in
-    #: an unclean recovery. Reading continues after them. It cannot be `async`.
+    #: an unclean recovery. Reading continues after them. It cannot be `async`. By default the
+    #: reader logs a warning.
     on_loss: Callable[[int, int], object]
 
 
@@ -118,16 +122,30 @@ class Records(Source[Record]):
         #: The parameter that tells this partition from that of a later topic with the same name.
         self._pin: Fields = {}
         self._seeks = 0
+        #: The offset of the message that a loop has received last, until it asks for the next one.
+        self.in_hand: int | None = None
 
     @property
     def offset(self) -> int:
+        if self.in_hand is not None:
+            return self.in_hand
         return self.items[0].offset if self.items else self._next
 
     def seek(self, offset: int) -> None:
         self._next, self._seeks = whole_option("offset", offset), self._seeks + 1
         self.items.clear()
+        self.in_hand = None
+
+    def hold(self, record: Record) -> Record:
+        self.in_hand = record.offset
+        return record
+
+    def wait_for_item(self) -> Operation[bool]:
+        self.in_hand = None
+        return super().wait_for_item()
 
     def read(self) -> Operation[list[Record]]:
+        self.in_hand = None
         if not self.items and not self.has_ended():
             yield from self.fetch()
         if self.has_ended():
@@ -145,12 +163,19 @@ class Records(Source[Record]):
             page = yield from self._resume_after(error)
         self._pin = {"partition_id": page["partition_id"]}
         for lost in page["lost"]:
-            if seeks == self._seeks and (on_loss := self._options.get("on_loss")):
-                on_loss(lost["from"], lost["to"])
+            if seeks == self._seeks:
+                (self._options.get("on_loss") or self._warn_of_loss)(lost["from"], lost["to"])
         # A seek during the request takes precedence.
         if seeks == self._seeks:
             self.items.extend([self._record_of(message) for message in page["messages"]])
             self._next = page["next"]
+
+    def _warn_of_loss(self, start: int, end: int) -> None:
+        log.warning(
+            "%s/%d: any messages from offset %d on were lost in a recovery or restore; "
+            "reading continues at %d",
+            *(self._topic, self._partition, start, end),
+        )
 
     def _resume_after(self, error: TrilogError) -> Operation[Fields]:
         """Returns an empty page that leads to the offset which the options choose."""
@@ -181,7 +206,11 @@ class _Position:
 
     @property
     def offset(self) -> int:
-        """The offset at which reading continues."""
+        """The offset at which a new reader would skip nothing.
+
+        In a `for` loop, and after the loop has been left, it stays at the message in hand until you
+        ask for the next one.
+        """
         return self._records.offset
 
     def seek(self, offset: int) -> None:
@@ -195,6 +224,9 @@ class Reader(Feed[Record], _Position):
     def __init__(self, transport: Transport, closings: Closings, records: Records) -> None:
         super().__init__(transport, closings, records)
         self._records = records
+
+    def __iter__(self) -> Iterator[Record]:  # type: ignore[override]
+        return map(self._records.hold, iter(self.__next__, None))
 
     def read(self) -> list[Record]:
         """Returns the next messages, or an empty list if none arrives within a second.
@@ -213,6 +245,19 @@ class AsyncReader(AsyncFeed[Record], _Position):
         super().__init__(transport, closings, records)
         self._records = records
 
+    def __aiter__(self) -> AsyncIterator[Record]:  # type: ignore[override]
+        return _AsyncLoop(self, self._records)
+
     async def read(self) -> list[Record]:
         """See `Reader.read`."""
         return await self._run(self._records.read())
+
+
+class _AsyncLoop(AsyncIterator[Record]):
+    """Unlike a generator, it can continue after an error or a cancellation."""
+
+    def __init__(self, reader: AsyncReader, records: Records) -> None:
+        self._reader, self._records = reader, records
+
+    async def __anext__(self) -> Record:
+        return self._records.hold(await anext(self._reader))
