@@ -4,7 +4,6 @@
 # Clients on the host use localhost:19001,localhost:19002,localhost:19003.
 # Clients in this network use trilog-1:9001,trilog-2:9001,trilog-3:9001.
 # There is no token, so the ports are published on the host's loopback address only.
-# If you take backups, enable --start-closed for all three (see docs/operations/disaster-recovery.md).
 name: trilog
 
 x-server: &server
@@ -28,7 +27,6 @@ services:
       - --join=trilog-1:9001,trilog-2:9001,trilog-3:9001
       - --data=/var/lib/trilog/data
       - --insecure
-      # - --start-closed
     ports:
       - "127.0.0.1:19001:9002"
     volumes:
@@ -46,7 +44,6 @@ services:
       - --join=trilog-1:9001,trilog-2:9001,trilog-3:9001
       - --data=/var/lib/trilog/data
       - --insecure
-      # - --start-closed
     ports:
       - "127.0.0.1:19002:9002"
     volumes:
@@ -64,7 +61,6 @@ services:
       - --join=trilog-1:9001,trilog-2:9001,trilog-3:9001
       - --data=/var/lib/trilog/data
       - --insecure
-      # - --start-closed
     ports:
       - "127.0.0.1:19003:9002"
     volumes:

@@ -1,6 +1,7 @@
 # Three servers in Kubernetes:
 #   kubectl create secret generic trilog --from-file=token
 #   kubectl apply -f deploy/statefulset.yaml
+# A new cluster refuses applications until `trilog cluster open` or `trilog cluster restore` has run.
 # Clients in any namespace use trilog-0.trilog.NAMESPACE.svc:9001, and likewise trilog-1 and trilog-2.
 apiVersion: v1
 kind: Service
@@ -94,9 +95,6 @@ spec:
             - --token-file=/etc/trilog/token
             # This flag is needed because the mounted token file is readable by the pod's group.
             - --insecure
-            # Enable this in production, and run `trilog cluster open` once. If all volumes are lost,
-            # applications then wait for the restore (see docs/operations/disaster-recovery.md).
-            # - --start-closed
           ports:
             - containerPort: 9001
           # The server keeps within this limit. docs/operations/memory.md has a table of sizes.

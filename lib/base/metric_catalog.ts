@@ -221,7 +221,7 @@ const CLUSTER_METRICS = {
   trilog_cluster_replicas: gauge("The number of replicas that `trilog cluster replicas` has set."),
   trilog_tombstones: gauge("Replicas that brokers still have to delete."),
   trilog_cluster_closed: gauge(
-    "1 while a cluster that was founded with --start-closed refuses applications.",
+    "1 while a new cluster refuses applications, until it is restored or opened.",
   ),
   trilog_backup_interval_seconds: gauge(
     "The interval of `cluster backups --every`. Without one, the metrics of backups are absent.",

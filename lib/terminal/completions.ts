@@ -5,7 +5,7 @@
  */
 
 import type { Command } from "./command.ts";
-import { type Completion, type Flag, flagName } from "./flags.ts";
+import { type Completion, type Flag, spellingsOf } from "./flags.ts";
 import { COMMON_FLAGS } from "./parse.ts";
 
 export const SHELLS = ["bash", "zsh", "fish"] as const;
@@ -45,7 +45,9 @@ function flatten(commands: readonly Command[]): Node[] {
     nodes.push({
       path,
       children: command.subcommands ?? [],
-      flags: flags.map(([name, flag]) => [flagName(name), flag] as const),
+      flags: flags.flatMap(([name, flag]) =>
+        spellingsOf(name, flag).map((one) => [one, flag] as const)
+      ),
       choices: first?.[1].choices ?? [],
       completion: first?.[1].completion ?? null,
     });

@@ -35,13 +35,13 @@ interface FlagBase {
 /**
  * A flag declaration. The type `members` parses `m1=127.0.0.1:9001,m2=...`, `names` parses
  * `b1,b2,b3`, and `list` parses any comma-separated values. A `texts` flag may be repeated, and
- * each occurrence adds one string.
+ * each occurrence adds one string. A `negatable` flag is turned off with `--no-NAME`, and is
+ * undefined if it has no default and is not given.
  */
 export type Flag =
   | (FlagBase & {
     readonly type:
       | "string"
-      | "boolean"
       | "duration"
       | "address"
       | "addresses"
@@ -52,6 +52,7 @@ export type Flag =
       | "texts"
       | "path";
   })
+  | (FlagBase & { readonly type: "boolean"; readonly negatable?: true })
   | (FlagBase & { readonly type: "size"; readonly min?: number; readonly max?: number })
   | (FlagBase & { readonly type: "integer"; readonly min?: number; readonly max?: number })
   | (FlagBase & { readonly type: "choice"; readonly choices: readonly string[] });
@@ -73,8 +74,9 @@ type Typed<F extends Flag> = F extends { type: "boolean" } ? boolean
   : F extends { type: "members" } ? readonly Member[]
   : string;
 
-type MaybeAbsent<F extends Flag> = F extends { type: "boolean" | "texts" } ? never
-  : F extends { default: string } | { required: true } ? never
+type MaybeAbsent<F extends Flag> = F extends { default: string } | { required: true } ? never
+  : F extends { negatable: true } ? undefined
+  : F extends { type: "boolean" | "texts" } ? never
   : undefined;
 
 /** The parsed values, keyed by flag name. Durations are in milliseconds and sizes are in bytes. */
@@ -87,6 +89,15 @@ export type FlagValue = boolean | number | string | readonly string[] | readonly
 /** Converts `basePort` to `base-port`. */
 export function flagName(name: string): string {
   return name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
+}
+
+export function isNegatable(flag: Flag): boolean {
+  return flag.type === "boolean" && flag.negatable === true;
+}
+
+/** Returns the names under which a flag can be typed, without their dashes. */
+export function spellingsOf(name: string, flag: Flag): string[] {
+  return isNegatable(flag) ? [flagName(name), `no-${flagName(name)}`] : [flagName(name)];
 }
 
 /**

@@ -1,7 +1,7 @@
 /** PURE. This module generates the text of `--help` from the command declarations. */
 
 import { type Command, positionalName } from "./command.ts";
-import { type Flag, flagName } from "./flags.ts";
+import { type Flag, spellingsOf } from "./flags.ts";
 import { COMMON_FLAGS } from "./parse.ts";
 
 const PLACEHOLDERS: Readonly<Record<Flag["type"], string>> = {
@@ -108,7 +108,8 @@ export function usageLine(command: Command, path: readonly string[]): string {
 export function flagTerm(name: string, flag: Flag): string {
   const value = flag.placeholder ??
     (flag.type === "choice" ? flag.choices.join("|") : PLACEHOLDERS[flag.type]);
-  return `--${flagName(name)}${value === "" ? "" : ` ${value}`}`;
+  const spellings = spellingsOf(name, flag).map((spelling) => `--${spelling}`).join(", ");
+  return `${spellings}${value === "" ? "" : ` ${value}`}`;
 }
 
 function flagHelp(flag: Flag): string {

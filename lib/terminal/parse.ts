@@ -6,7 +6,15 @@
 import { parseArgs } from "@std/cli/parse-args";
 import { TrilogError } from "../base/errors.ts";
 import { type Command, positionalName } from "./command.ts";
-import { type Flag, flagName, type FlagValue, quoted, readFlag } from "./flags.ts";
+import {
+  type Flag,
+  flagName,
+  type FlagValue,
+  isNegatable,
+  quoted,
+  readFlag,
+  spellingsOf,
+} from "./flags.ts";
 import { COMMENT_ADVICE } from "../base/text/shell_words.ts";
 import { suggestion } from "../base/text/suggest.ts";
 
@@ -146,7 +154,7 @@ function splitWords(
   words: readonly string[],
   declared: Readonly<Record<string, Flag>>,
 ): SplitWords {
-  const byName = new Map(Object.keys(declared).map((name) => [flagName(name), name]));
+  const byName = namesBySpelling(declared);
   const [flags, args, trailingArgs]: string[][] = [[], [], []];
   const required = Object.values(command.positionals ?? {})
     .filter(({ optional, rest }) => !optional && !rest).length;
@@ -186,7 +194,8 @@ function splitWords(
     }
     let value = equals < 0 ? undefined : word.slice(equals + 1);
     if (declared[name].type === "boolean") {
-      value = String(readFlag(declared[name], `--${typedName}`, value ?? "true"));
+      const isOn = readFlag(declared[name], `--${typedName}`, value ?? "true");
+      value = String(typedName === flagName(name) ? isOn : !isOn);
     } else if (value === undefined) {
       index += 1;
       value = words[index];
@@ -199,6 +208,14 @@ function splitWords(
     flags.push(`--${name}=${value}`);
   }
   return { flags, args, trailingArgs };
+}
+
+function namesBySpelling(declared: Readonly<Record<string, Flag>>): Map<string, string> {
+  return new Map(
+    Object.entries(declared).flatMap(([name, flag]) =>
+      spellingsOf(name, flag).map((spelling) => [spelling, name] as const)
+    ),
+  );
 }
 
 function unknownFlag(
@@ -240,7 +257,7 @@ function flagValues(
     } else if (flag.required) {
       missing.push(`--${flagName(name)} is missing (${flag.help})`);
     } else {
-      values[name] = flag.type === "boolean" ? false : undefined;
+      values[name] = flag.type === "boolean" && !isNegatable(flag) ? false : undefined;
     }
   }
   if (missing.length > 0) throw usageError(`Cannot run: ${missing.join("; ")}`);

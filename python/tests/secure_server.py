@@ -19,7 +19,7 @@ class SecureServer(Server):
         self._password = private_file(directory / "password", f"{PASSWORD}\n")
         self._flags = ["--token-file", self.token, "--tls-ca", self.ca]
         certificate = ["--tls-cert", f"{stem}.pem", "--tls-key", f"{stem}.key"]
-        super().__init__(directory, *self._flags, *certificate)
+        super().__init__(directory, *self._flags, *certificate, "--no-start-closed")
 
     def run(self, *words):
         return run_trilog(*words, *self._flags, "--bootstrap", self.address)

@@ -21,6 +21,7 @@ processes.test("a server uses the secrets that trilog creates, and a renewed cer
   await harness.runOk(["tls", "init", tls, "127.0.0.1"]);
   if (Deno.build.os !== "windows") server.signal("SIGHUP");
   await server.line("stderr", /the certificate was reloaded/);
-  const list = ["topic", "list", "--bootstrap", address, "--token-file", clientToken, ...trust];
-  await eventually("an answer", () => harness.runOk(list));
+  const access = ["--bootstrap", address, "--token-file", clientToken, ...trust];
+  await eventually("an answer", () => harness.runOk(["cluster", "open", ...access]));
+  await harness.runOk(["topic", "list", ...access]);
 });

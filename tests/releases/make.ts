@@ -192,6 +192,7 @@ async function recordServer(
 ): Promise<object> {
   const { listen, start, run } = serverOf(name, login);
   const first = start();
+  if (login.length > 0) await run(["cluster", "open"]);
   await fill(run, listen);
   await backUp(run, join(work, "kept", `${name}-backup`));
   const answers = await answersOf(run, listen);

@@ -297,7 +297,8 @@ function declareProgramTests(release: string): void {
 async function startServer(folder: string, data: string) {
   const address = freeAddress();
   const token = ["--token-file", secretFile(folder, "token", SERVER_TOKEN)];
-  await program.serve(["server", "--listen", address, "--data", join(folder, data), ...token]);
+  const flags = ["--listen", address, "--data", join(folder, data), "--no-start-closed"];
+  await program.serve(["server", ...flags, ...token]);
   const login = ["--user", STORED_USER.name, "--password-file"];
   login.push(secretFile(folder, "password", STORED_USER.password));
   return {

@@ -6,6 +6,18 @@ import { type Command, defineCommand } from "../../lib/terminal/command.ts";
 import { parseCommand, resolveCommand } from "../../lib/terminal/parse.ts";
 import { throwsWith } from "../support/refusals.ts";
 
+Deno.test("a negatable flag is on, off or absent, and other flags have no negation", () => {
+  const flags = {
+    keepAll: { type: "boolean", negatable: true, help: "" },
+    loud: { type: "boolean", help: "" },
+  };
+  const parse = (...words) => parseCommand({ name: "c", flags }, words, () => undefined).flags;
+  const spellings = [[], ["--keep-all"], ["--no-keep-all"], ["--keep-all=false"]];
+  assertEquals(spellings.map((words) => parse(...words).keepAll), [undefined, true, false, false]);
+  assertThrows(() => parse("--keep-all", "--no-keep-all"), TrilogError, "given twice");
+  assertThrows(() => parse("--no-loud"), TrilogError, "no such flag");
+});
+
 const everyFlag = defineCommand({
   name: "every",
   summary: "has a flag of every type",

@@ -129,6 +129,7 @@ async function startCluster(harness: Harness, checkout: string) {
     await server.line("stderr", /registered/);
     return await connectInspector(harness, /ws:\S+/.exec(server.text("stderr"))![0]);
   }));
+  await trilog("cluster", "open", "--bootstrap", bootstrap.join(), ...access);
   const user = ["shop", "--admin", "--new-password-file", file("password")];
   await trilog("user", "add", ...user, "--bootstrap", bootstrap.join(), ...access);
   const library = await import(toFileUrl(join(checkout, "lib/client/mod.ts")).href);

@@ -40,7 +40,12 @@ import {
   type StartStep,
 } from "./restore_batches.ts";
 import { partitionLabel } from "../../protocol/topics/partition_label.ts";
-import { type BackupSummary, readSummary, restoreIdOf } from "./restore_summary.ts";
+import {
+  type BackupSummary,
+  readSummary,
+  refuseMissingData,
+  restoreIdOf,
+} from "./restore_summary.ts";
 import { jumpingTopicsOf } from "./restore_range.ts";
 import { lostValueWarnings } from "./restore_values.ts";
 import { selectedParts } from "./restore_selection.ts";
@@ -103,14 +108,9 @@ export function checkRestorable(file: BackupFile, sizes = RESTORE_LIMITS): Check
 /** Reads only the outline of the file, because the summary has verified the batches. */
 export function checkSummary(summary: BackupSummary, sizes = RESTORE_LIMITS): CheckedBackup {
   const { file } = summary;
+  refuseMissingData(file, summary.cluster, summary);
   const warnings = new Set<string>();
-  if (!summary.cluster.withData) {
-    warnings.add(
-      "THIS FILE HOLDS NO JOBS. Without --with-data, this backup holds no messages, keys or " +
-        "committed offsets either, only settings and users. To save the jobs, run " +
-        "`trilog cluster backup FILE --with-data`",
-    );
-  }
+
   for (const { topic } of summary.topics) {
     if (!summary.topicsWithoutMessages.has(topic)) continue;
     warnings.add(`topic ${topic} is empty in this backup, because of --without-messages`);

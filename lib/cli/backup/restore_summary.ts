@@ -45,6 +45,8 @@ export interface RestoreScope {
   readonly isRehearsal?: boolean;
   /** Whether retention continues from the ages in the backup. It is not part of the restore id. */
   readonly keepsAges?: boolean;
+  /** Whether a backup that has only settings and users is refused. */
+  readonly requiresData?: boolean;
   /** The names of the queues and topics to restore beside those that the cluster has. */
   readonly only?: readonly string[] | undefined;
 }
@@ -96,6 +98,18 @@ export function restoreIdOf(
   if (only === undefined) return isRehearsal ? `${id}-rehearsal` : id;
   const names = [...new Set(only)].sort().join();
   return `${id}-only-${createHash("sha256").update(names).digest("hex").slice(0, 16)}`;
+}
+
+/** Throws `invalid_argument` if the backup lacks the data that the restore requires. */
+export function refuseMissingData(
+  file: BackupFile,
+  { withData }: PartOf<"cluster">,
+  { requiresData }: RestoreScope,
+): void {
+  if (withData || !requiresData) return;
+  const reason = "it holds no jobs, messages or keys, only settings and users. To restore just " +
+    "those, add --no-with-data";
+  throw new TrilogError("invalid_argument", `Cannot restore ${file}: ${reason}`);
 }
 
 /** Returns the restore id from the first part of a file. The rest of the file may be damaged. */

@@ -121,8 +121,9 @@ export const managerFlags = {
 export const foundingFlags = {
   startClosed: {
     type: "boolean",
+    negatable: true,
     help: "if the cluster is new, refuse applications until `cluster restore` or `cluster open` " +
-      "has run; give it to every server, at every start",
+      "has run (default: only with a token)",
   },
 } as const;
 
@@ -195,7 +196,7 @@ export const httpAddressFlags = {
 /** Returns a manager's settings. Throws `usage` if the flags conflict. */
 export function managerSettings(
   program: string,
-  flags: FlagValues<typeof managerFlags & typeof foundingFlags>,
+  flags: FlagValues<typeof managerFlags & typeof foundingFlags> & Pick<ServerFlags, "tokenFile">,
 ): ManagerSettings {
   if (flags.heartbeatInterval === 0 || flags.timeToDead <= flags.heartbeatInterval) {
     const reason = "--time-to-dead must be longer than --heartbeat-interval, which must be above 0";
@@ -211,7 +212,8 @@ export function managerSettings(
     maxPartitions: flags.maxPartitions,
     groupRetentionMs: flags.groupRetention,
     defaultRetentionMs: flags.defaultRetentionTime,
-    startsClosed: flags.startClosed,
+    // A token marks a server that is no experiment, so an empty directory may mean a lost disk.
+    startsClosed: flags.startClosed ?? flags.tokenFile !== undefined,
     recordsHistory: true,
   };
 }

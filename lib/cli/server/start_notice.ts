@@ -133,6 +133,7 @@ function nextStepLines({ program, peers, isDefault }: NodePlan, rawFlags: RawFla
 function flagWords(rawFlags: RawFlags, names: readonly string[]): string[] {
   return names.flatMap((name) => {
     const value = rawFlags[name];
+    if (name === "startClosed" && value === "false") return "--no-start-closed";
     if (BOOLEAN_FLAGS.includes(name)) return value === "true" ? `--${flagName(name)}` : [];
     return value === undefined ? [] : flagWord(flagName(name), value, LOCAL_SHELL);
   });

@@ -70,7 +70,7 @@ export function planCluster(flags: PlanFlags, rawFlags: Readonly<Record<string, 
   const managerArgs = forwardedFlags(rawFlags, { ...managerFlags, ...sharedFlags });
   const managers = numbersUpTo(flags.managers).map((number) => {
     const http = address(HTTP_PORT_OFFSET + number);
-    const words = ["--peers", peers, ...managerArgs, "--http", http];
+    const words = ["--peers", peers, "--no-start-closed", ...managerArgs, "--http", http];
     return { ...server("manager", `m${number}`, address(number), words), http };
   });
   const brokerArgs = forwardedFlags(rawFlags, { ...brokerFlags, ...sharedFlags });

@@ -182,7 +182,7 @@ function explainClosedCluster({ status, ageMs }: Evidence): Finding[] {
     ...codeAndLevel("cluster_closed"),
     subject: "cluster",
     text: "The cluster is new, and closed to applications",
-    fact: "its servers started on empty directories with --start-closed",
+    fact: "its servers started on empty directories",
     ageMs,
     advice: closedTopicsText(status) === null
       ? "If this is a first installation, run `trilog cluster open`. If it replaces a lost " +

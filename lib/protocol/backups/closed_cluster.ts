@@ -1,6 +1,6 @@
 /**
- * PURE. This module declares what servers and commands share about a cluster that was founded with
- * `--start-closed`, which refuses applications until a restore or an operator opens it.
+ * PURE. A new cluster with a token is *closed*: it refuses applications until a restore or an
+ * operator opens it.
  */
 
 import { TrilogError } from "../../base/errors.ts";
@@ -19,13 +19,15 @@ export const openClusterMethod = method(
   changed,
 );
 
+export const CLOSED_CLUSTER_ADVICE = "Restore a backup with `trilog cluster restore`, or start " +
+  "without one with `trilog cluster open`";
+
 /** Throws `unavailable`, so that applications wait as they do in any outage. */
 export function requireOpenCluster(
   { isClosed }: { readonly isClosed?: boolean },
   action: Text,
 ): void {
   if (!isClosed) return;
-  const reason = "the cluster is new and still closed. Restore a backup with " +
-    "`trilog cluster restore`, or start without one with `trilog cluster open`";
+  const reason = `the cluster is new and still closed. ${CLOSED_CLUSTER_ADVICE}`;
   throw new TrilogError("unavailable", sentence`Cannot ${action}: ${reason}`);
 }

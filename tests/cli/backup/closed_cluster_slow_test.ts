@@ -1,4 +1,4 @@
-/** These tests cover a cluster that was founded with `--start-closed`. */
+/** These tests cover a cluster that has started closed. */
 
 import { assert, assertEquals } from "@std/assert";
 import * as protocol from "../../../lib/protocol/mod.ts";

@@ -226,13 +226,6 @@ Deno.test("deleted messages do not return, and a group beyond the end is clamped
   assertEquals(await restored.committed("ahead", "t"), { offset: 6, metadata: "remark" });
 });
 
-Deno.test("a backup without data warns that it holds no messages", async () => {
-  const world = await compactedWorld(11);
-  const backup = world.startBackup({ withData: false });
-  assertEquals(await world.settle(backup.done), { topics: 1, messages: 0 });
-  assertStringIncludes(backup.warnings.join(), "holds no messages");
-});
-
 Deno.test("a file that could not be restored is not renamed to its final name", async () => {
   const world = await compactedWorld(12);
   const backup = world.startBackup();

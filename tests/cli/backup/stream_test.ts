@@ -3,9 +3,11 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { concatBytes } from "../../../lib/base/encoding/bytes.ts";
 import { backUp } from "../../../lib/cli/backup/backup.ts";
-import { readStream, StreamWriter } from "../../../lib/cli/backup/backup_stream.ts";
+import { BackupInput, readStream, StreamWriter } from "../../../lib/cli/backup/backup_stream.ts";
 import { sleep } from "../../../lib/base/time/clock.ts";
-import { checkRestorable } from "../../../lib/cli/backup/restore_plan.ts";
+import { checkRestorable, checkSummary } from "../../../lib/cli/backup/restore_plan.ts";
+import { receiveBatches } from "../../../lib/cli/backup/restore_stream.ts";
+import { readSummary } from "../../../lib/cli/backup/restore_summary.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 import { FakeTerminal } from "../../terminal/fake_terminal.ts";
 import { EAGER_COMPACTION, World } from "../../support/backup_world.ts";
@@ -39,6 +41,20 @@ Deno.test("a stream begins once the pins are released, and an interrupted restor
   await target.settle(target.startRestore(second).done);
   assertEquals(await target.values("table"), ["a=1", "b=2"]);
   assertEquals((await target.settle(target.client.kv.get("key"))).text(), "value");
+});
+
+Deno.test("a backup without data is refused by the check, and by a direct restore before any change", async () => {
+  const world = await World.start(3, { managers: 1 });
+  await world.createTopic("t");
+  const file = await world.backUp({ withData: false });
+  const scope = { requiresData: true };
+  assertThrows(() => checkSummary({ ...readSummary(file), ...scope }), Error, "--no-with-data");
+  await world.burn();
+  const { client } = world.newProgram();
+  using input = new BackupInput(new FakeTerminal({ input: [Deno.readFileSync(file)] }));
+  const receive = () => world.settle(receiveBatches(client, input, scope, { add() {} }));
+  await rejectsWith("invalid_argument", receive, "--no-with-data");
+  assertEquals((await world.settle(client.refresh())).topics, []);
 });
 
 Deno.test("a terminal is refused, and so is a temporary directory that does not exist", async () => {

@@ -31,7 +31,7 @@ processes.test("topics, messages and offsets are the same in a cluster restored 
   await source.runOk(["consume", "deleted", "--group", "gone"]);
   await source.runOk(["topic", "delete", "deleted"]);
   const file = harness.temporaryPath("all.backup");
-  const printed = await source.runOk(["cluster", "backup", file, "--with-data"]);
+  const printed = await source.runOk(["cluster", "backup", file]);
   assertEquals(printed, "2 topics and 5,001 messages backed up\n");
 
   const copy = await QueueCluster.started(harness, { managers: 1 });
@@ -66,7 +66,7 @@ processes.test("a log that no longer starts at offset 0 keeps its offsets after 
   const { file, expected } = await eventually("a backup of a log that stays", async () => {
     const file = harness.temporaryPath("t.backup");
     const expected = await allMessages(source, "t");
-    await source.runOk(["cluster", "backup", file, "--with-data"]);
+    await source.runOk(["cluster", "backup", file]);
     return (await allMessages(source, "t")).length === expected.length ? { file, expected } : null;
   });
   const copy = await QueueCluster.oneServer(harness);
@@ -80,7 +80,7 @@ processes.test("a backup without data restores only topics, and a damaged backup
   await cluster.runOk(["produce", "t"], asText(numberedLines(0, 10)));
   const file = harness.temporaryPath("topics.backup");
   assertEquals(
-    await cluster.runOk(["cluster", "backup", file]),
+    await cluster.runOk(["cluster", "backup", file, "--no-with-data"]),
     "1 topic and 0 messages backed up\n",
   );
   await cluster.runOk(["topic", "delete", "t"]);
@@ -96,8 +96,11 @@ processes.test("a backup without data restores only topics, and a damaged backup
     Deno.writeFileSync(`${file}.bad`, content);
     assertFails(await cluster.run(["cluster", "restore", `${file}.bad`]), 1, reason);
   }
+  for (const flags of [[], ["--check"], ["--only", "t"]]) {
+    assertFails(await cluster.run(["cluster", "restore", file, ...flags]), 1, "add --no-with-data");
+  }
   assertEquals(await cluster.runOk(["topic", "list"]), "");
-  await cluster.runOk(["cluster", "restore", file]);
+  await cluster.runOk(["cluster", "restore", file, "--no-with-data"]);
   await cluster.allOk();
   const { partitions } = await cluster.status();
   assertEquals(partitions.filter(({ topic }) => topic === "t").length, 3);
@@ -117,7 +120,7 @@ processes.test("settings of topics and work groups are restored, and a cluster a
   assertEquals((await work(source, 3, 'read -r job; test "$job" != fails')).code, 0);
   await source.runOk(["produce", "jobs"], asText(["later"]));
   const file = harness.temporaryPath("work.backup");
-  await source.runOk(["cluster", "backup", file, "--with-data"]);
+  await source.runOk(["cluster", "backup", file]);
 
   const copy = await QueueCluster.oneServer(harness);
   await copy.runOk(["cluster", "restore", file]);
@@ -158,12 +161,8 @@ processes.test("clients of a lost cluster exit with an error, and its backup is 
     ),
   ];
   for (const program of programs) await program.line("stdout", /1/);
-  const [file, settings] = ["all.backup", "settings.backup"].map((name) =>
-    harness.temporaryPath(name)
-  );
-  await cluster.runOk(["cluster", "backup", file, "--with-data"]);
-  const { stderr } = await cluster.run(["cluster", "backup", settings]);
-  assertStringIncludes(stderr, "this backup holds no messages");
+  const file = harness.temporaryPath("all.backup");
+  await cluster.runOk(["cluster", "backup", file]);
   await lost.kill();
   const checked = await harness.runOk(["cluster", "restore", file, "--check"]);
   assertStringIncludes(checked, "can be restored: 1 topic and 1 message");

@@ -12,7 +12,7 @@ onUnix.test("a damaged stream is resumed or abandoned, and an earlier one is res
   const lines = numberedLines(0, 6_000).map((line) => line.padEnd(500, "x"));
   for (const [file, part] of [[earlier, lines.slice(0, 10)], [latest, lines.slice(10)]]) {
     await harness.runOk(["produce", "logs", "--compression", "none", ...source], asText(part));
-    await harness.runOk(["cluster", "backup", file, "--with-data", ...source]);
+    await harness.runOk(["cluster", "backup", file, ...source]);
   }
   const restore = (producer: string, flags: string, target: string) => {
     const line = `${producer} | "$0" cluster restore - ${flags} --bootstrap ${target}`;

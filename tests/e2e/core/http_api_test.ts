@@ -207,7 +207,7 @@ processes.test("without a quorum of managers writes get 503, and stale reads sti
 processes.test("if a token is set, every request except a health probe needs it", async (harness) => {
   const file = harness.temporaryPath("token");
   Deno.writeTextFileSync(file, "s3cret\n", { mode: 0o600 });
-  const managerFlags = ["--token-file", file];
+  const managerFlags = ["--token-file", file, "--no-start-closed"];
   const cluster = new QueueCluster(harness, { http: true, managers: 1, brokers: 0, managerFlags });
   const [manager] = cluster.managers;
   const { stdout } = await harness.run(["token", "client", "--token-file", file]);

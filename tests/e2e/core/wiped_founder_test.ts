@@ -92,7 +92,7 @@ async function grownServers(harness) {
   await cluster.createTopic("t");
   await cluster.runOk(["produce", "t"], "first\n");
   const backup = harness.temporaryPath("backup");
-  await cluster.runOk(["cluster", "backup", backup, "--with-data"]);
+  await cluster.runOk(["cluster", "backup", backup]);
   const startOthers = () => [2, 3].map((number) => servers.start(number, "--join", addresses[0]));
   running.push(...startOthers());
   await servers.waitForSize(3, 3);
@@ -123,7 +123,7 @@ processes.test("a server that has founded a second cluster stops, stays stopped,
     cluster.bootstrap,
   );
   await apart.line("stderr", /registered/);
-  await cluster.runOk(["cluster", "backup", harness.temporaryPath("saved"), "--with-data"]);
+  await cluster.runOk(["cluster", "backup", harness.temporaryPath("saved")]);
   assertEquals(await cluster.runOk(["consume", "t"]), "second\n");
   await apart.terminate();
 

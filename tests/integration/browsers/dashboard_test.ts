@@ -138,7 +138,7 @@ inBrowser.test("killed brokers and managers are shown at once, even with more ta
 inBrowser.test("the page asks for the token once, and stores only a cookie that scripts cannot read", async (harness) => {
   const file = join(harness.temporaryDirectory(), "token");
   Deno.writeTextFileSync(file, "s3cret", { mode: 0o600 });
-  const managerFlags = ["--token-file", file];
+  const managerFlags = ["--token-file", file, "--no-start-closed"];
   const cluster = new QueueCluster(harness, { http: true, managers: 1, brokers: 0, managerFlags });
   const { http, process } = cluster.managers[0];
   await process.line("stderr", /serving HTTP/);

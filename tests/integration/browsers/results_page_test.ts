@@ -54,7 +54,7 @@ async function serverWithResults(harness: Harness) {
   const secret = harness.temporaryPath("secret");
   Deno.writeTextFileSync(secret, PASSWORD, { mode: 0o600 });
   const servers = new Servers(harness);
-  await servers.started(1, "--token-file", secret);
+  await servers.started(1, "--token-file", secret, "--no-start-closed");
   const [address] = servers.addresses;
   const run = (...args: string[]) =>
     harness.runOk([...args, "--bootstrap", address, "--token-file", secret]);

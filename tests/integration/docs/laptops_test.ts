@@ -16,6 +16,7 @@ const [
   fourth,
   restart,
   others,
+  open,
   afresh,
   ...rest
 ] = partsOf(readPage("docs/laptops.md")).map(({ text }) => text);
@@ -45,7 +46,7 @@ withContainers().test(
     await laptops.follow(restart);
     await laptops.stop();
 
-    await laptops.follow(others);
+    await laptops.follow(others + open);
     await laptops.follow(`laptop1$ trilog kv --connect $K --timeout 60s set color blue
     laptop1$ trilog cluster status --bootstrap $M --wait
     laptop1$ trilog topic create orders --bootstrap $M

@@ -161,7 +161,7 @@ test("each order is paid and shipped once, through kills and a restore", async (
   const lost = new Shop(harness, services, 3);
   await runUntilBackup(lost, services);
   const backup = harness.temporaryPath("orders.backup");
-  await lost.cluster.cluster.runOk(["cluster", "backup", backup, "--with-data"]);
+  await lost.cluster.cluster.runOk(["cluster", "backup", backup]);
   // The restored cluster will not know that this order has been packed.
   await lost.signal("review", "approved");
   await services.received("rug");

@@ -26,7 +26,7 @@ withPrograms.test("the dashboard works under the path of a proxy", async (harnes
   Deno.writeTextFileSync(tokenFile, "s3cret", { mode: 0o600 });
   Deno.writeTextFileSync(configurationFile, configuration(directory, proxy, listen));
   const flags = ["--listen", listen, "--data", join(directory, "data"), "--token-file", tokenFile];
-  await harness.start("server", ...flags).line("stderr", /^listening on/);
+  await harness.start("server", ...flags, "--no-start-closed").line("stderr", /^listening on/);
   harness.startCommand(nginx!, "-e", "stderr", "-c", configurationFile);
   const token = await harness.runOk(["token", "client", "--token-file", tokenFile]);
   const base = `http://${proxy}/queue/`;

@@ -23,7 +23,12 @@ async function secured(harness: Harness) {
   const pair = ["--tls-cert", join(tls, "127.0.0.1.pem"), "--tls-key", join(tls, "127.0.0.1.key")];
   const flags = ["--token-file", token, "--tls-ca", ca, ...pair];
   const clientFlags = ["--token-file", clientToken, "--tls-ca", ca];
-  const shape = { managers: 1, managerFlags: flags, brokerFlags: flags, clientFlags };
+  const shape = {
+    managers: 1,
+    managerFlags: [...flags, "--no-start-closed"],
+    brokerFlags: flags,
+    clientFlags,
+  };
   const cluster = await QueueCluster.started(harness, shape);
   return { cluster, ca, clientToken, password: password.trim() };
 }

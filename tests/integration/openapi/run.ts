@@ -54,7 +54,7 @@ async function startServer(harness: Harness): Promise<Server> {
   const token = (await harness.runOk(["token", "client", "--token-file", tokenFile])).trim();
   const server = harness.start(
     ...["server", "--json", "--listen", "127.0.0.1:0"],
-    ...["--data", join(directory, "data"), "--token-file", tokenFile],
+    ...["--data", join(directory, "data"), "--token-file", tokenFile, "--no-start-closed"],
   );
   const url = `http://${JSON.parse((await server.line("stdout", /address/)).text).address}`;
   const get = async (path: string) => {

@@ -124,6 +124,7 @@ withNamespaces.test("a StatefulSet's servers find each other when their names re
     const { brokers } = JSON.parse(await pods.client(["cluster", "status", "--json"]));
     return brokers.length === PODS.length;
   });
+  assertEquals(await pods.client(["cluster", "open"]), "the cluster is open\n");
   await pods.client(["topic", "create", "t"]);
   await pods.client(["produce", "t"], "kept\n");
   await servers[1].kill();

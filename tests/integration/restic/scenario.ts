@@ -59,11 +59,11 @@ async function checkFailures(site: Site): Promise<void> {
   assertEquals([await site.snapshots(FOLDER), await storedAt()], before);
   console.log("a killed command and a late failure of restic leave no snapshot, and do not count");
 
-  const blocked = "timeout -k 20 5 trilog cluster backup - --with-data";
+  const blocked = "timeout -k 20 5 trilog cluster backup -";
   const status = await site.run(`mkfifo full; exec 3<> full; ${blocked} > full || echo status $?`);
   assertStringIncludes(status, "status 124", "SIGTERM ends a backup whose pipe is full");
   await site.run(
-    "trilog cluster backup - --with-data --json 2> result | trilog cluster restore - --check",
+    "trilog cluster backup - --json 2> result | trilog cluster restore - --check",
   );
   assertEquals(JSON.parse(await site.run("cat result")).file, "-");
   await site.run("trilog cluster backup ./-; trilog cluster restore ./- --check");
@@ -141,6 +141,7 @@ await withHarness(async (harness) => {
   await verifyUnits(site);
   await site.run("umask 077; trilog token create > token");
   await site.startServers();
+  await site.run("trilog cluster open; trilog cluster status --wait");
   await site.run("trilog topic create orders --partitions 3; trilog cluster backups --every 15m");
   await site.run("seq 1000 | trilog produce orders --receipts early");
   await site.produce(32);

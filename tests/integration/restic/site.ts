@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import type { Harness } from "../../../tools/harness/harness.ts";
+import { eventually, type Harness } from "../../../tools/harness/harness.ts";
 import { execute } from "../../../tools/harness/programs.ts";
 import { DEPLOYED } from "./deployed_commands.ts";
 
@@ -62,7 +62,9 @@ export class Site {
   async startServers(): Promise<void> {
     this.servers = this.serverArguments().map((words) => this.harness.start(...words));
     for (const server of this.servers) await server.line("stderr", /^listening on /);
-    await this.run("trilog cluster status --wait");
+    const isComplete = new RegExp(`CLOSED.*${this.servers.length} brokers alive`);
+    const status = () => this.execute(["trilog", "cluster", "status"]);
+    await eventually("a closed cluster", async () => isComplete.test((await status()).printed));
   }
 
   async burn(): Promise<void> {

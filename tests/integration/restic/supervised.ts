@@ -32,7 +32,7 @@ await withHarness(async (harness) => {
     "umask 077; trilog token create > token; trilog token client --token-file token > client-token",
   );
   const servers = site.serverArguments().map((words) =>
-    new Service(harness, [harness.binary, ...words, "--start-closed"])
+    new Service(harness, [harness.binary, ...words])
   );
   const [survivors, restarted] = [
     await startApplication(harness, site),

@@ -24,7 +24,7 @@ export class SqsCluster {
     const started = new SqsCluster(harness);
     const { servers, processes } = started;
     const address = startBalancer(servers.addresses);
-    processes.push(await servers.started(1));
+    processes.push(await servers.started(1, "--no-start-closed"));
     if (size === 3) {
       for (const index of [1, 2]) started.start(index);
       servers.cluster.bootstrap = servers.addresses.join(",");

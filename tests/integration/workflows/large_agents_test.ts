@@ -103,7 +103,7 @@ skippedIf(skipOnWindows("a Unix shell or signals") || findModernPython() === nul
     await stages.run(4, () => replaceWorkers(4, 2, "SIGTERM"));
 
     const backup = harness.temporaryPath("agents.backup");
-    await first.commands.runOk(["cluster", "backup", backup, "--with-data"]);
+    await first.commands.runOk(["cluster", "backup", backup]);
     await first.client.close();
     await Promise.all([...workers, ...first.running].map((process) => process.kill()));
     const second = stages.cluster = await startCluster(harness);

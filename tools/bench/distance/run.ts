@@ -82,7 +82,7 @@ async function startServer(harness: Harness, folder: string, launcher: readonly 
   const server = harness.startCommand(
     ...[...launcher, "server", "--listen", address, "--data", harness.temporaryPath("data")],
     ...["--token-file", join(folder, "token"), "--tls-ca", join(folder, "tls", "ca.pem")],
-    ...["--tls-cert", `${own}.pem`, "--tls-key", `${own}.key`],
+    ...["--tls-cert", `${own}.pem`, "--tls-key", `${own}.key`, "--start-closed=false"],
   );
   await server.line("stderr", /registered/, { timeoutMs: START_MS });
   return address;

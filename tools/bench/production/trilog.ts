@@ -62,6 +62,7 @@ export function trilog({ title, program }: Build, library: string, setup: Setup)
       for (const server of servers) {
         await server.line("stderr", /registered/, { timeoutMs: START_TIMEOUT_MS });
       }
+      await run("cluster open");
       await untilRedundant();
       if (hasLeadingRack) await run(`cluster leader-rack ${nameOf(0)}`);
       const login: { token?: string } = {};

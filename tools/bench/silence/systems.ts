@@ -40,6 +40,7 @@ export async function startTrilog(machines: Machines, { program }: Build): Promi
   ]);
   const run = (...words: string[]) =>
     namespace.runOk([program, ...words, ...access, "--bootstrap", ADDRESSES.join()]);
+  await eventually("the cluster to open", () => run("cluster", "open"), START_TIMEOUT_MS);
   await eventually("the cluster", () => run("cluster", "status", "--wait"), START_TIMEOUT_MS);
   await run("user", "add", USER, "--admin", "--new-password-file", secrets.password);
   await run("topic", "create", "stream", "--partitions", "3");

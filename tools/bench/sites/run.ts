@@ -120,7 +120,7 @@ async function measureBackups(sites: Sites): Promise<Row[]> {
   for (let half = 0; half < 2 * count - 1; half += 1) {
     const [fromMs, beganMs, hasBackup] = [Date.now(), nowMs(), half % 2 === 0];
     const [servers, commands] = [spentMicros(pids), endedChildrenMicros()];
-    if (hasBackup) await sites.runOk(0, "cluster", "backup", file, "--with-data", "--overwrite");
+    if (hasBackup) await sites.runOk(0, "cluster", "backup", file, "--overwrite");
     const backupMs = nowMs() - beganMs;
     await sleep(Math.max(0, everyMs / 2 - backupMs));
     const serverMs = (spentMicros(pids) - servers) / 1_000;

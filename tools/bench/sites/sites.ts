@@ -46,6 +46,7 @@ export class Sites {
       harness.runOk(["tls", "init", join(directory, "tls"), ...SITES.map(hostOf)]),
     ]);
     for (const site of SITES) sites.startServer(site);
+    await sites.runOk(0, "cluster", "open");
     await sites.untilTolerant();
     return sites;
   }

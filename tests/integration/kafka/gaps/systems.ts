@@ -101,7 +101,7 @@ async function filledTrilogs(harness: Harness): Promise<System[]> {
     return ends.every((end) => new RegExp(end).test(description));
   }, STALL_MS);
   const backup = harness.temporaryPath("backup");
-  await run(trilog, "cluster", "backup", backup, "--with-data");
+  await run(trilog, "cluster", "backup", backup);
   await run(restored, "cluster", "restore", backup);
   for (const [place, message] of trilog.writer.written) restored.writer.written.set(place, message);
   await restored.recordEndOffsets();
