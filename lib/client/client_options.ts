@@ -8,7 +8,10 @@ import type { Sockets } from "../consensus/net/socket.ts";
 import type { OpenTelemetryApi } from "./tracing/open_telemetry.ts";
 import type { FieldNames } from "./known_fields.ts";
 
-/** Options for connecting to a cluster. Without `bootstrap`, they come from the environment. */
+/**
+ * Options for connecting to a cluster. The addresses, the CA and the login that they omit come from
+ * the environment. Pass an empty `token` or `tlsCa` to use none.
+ */
 export interface ClientOptions {
   /** The addresses (`host:port` or `name=host:port`) of one or more managers. */
   readonly bootstrap: readonly string[];

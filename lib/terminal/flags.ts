@@ -23,6 +23,8 @@ interface FlagBase {
   readonly required?: true;
   /** The environment variable that supplies the value if the flag is not given. */
   readonly env?: string;
+  /** The key of a flag that is an alternative to this one. If that is typed, `env` is not read. */
+  readonly alternative?: string;
   /**
    * The source of shell completions. By default, `path` flags complete file names, and other flags
    * have no completions.

@@ -247,7 +247,14 @@ function flagValues(
   const values: Record<string, FlagValue | undefined> = {};
   const missing: string[] = [];
   for (const [name, flag] of Object.entries(flags)) {
-    const fromEnvironment = flag.env === undefined ? undefined : environment(flag.env);
+    const isReplaced = flag.alternative !== undefined && rawFlags[flag.alternative] !== undefined;
+    if (isReplaced && rawFlags[name] !== undefined) {
+      const other = `--${flagName(flag.alternative)}`;
+      throw usageError(`Cannot use --${flagName(name)} with ${other}: give only one of them`);
+    }
+    const fromEnvironment = flag.env === undefined || isReplaced
+      ? undefined
+      : environment(flag.env);
     if (rawFlags[name] !== undefined) {
       values[name] = readFlag(flag, `--${flagName(name)}`, rawFlags[name]);
     } else if (fromEnvironment !== undefined && fromEnvironment !== "") {

@@ -30,6 +30,7 @@ def folder(tmp_path_factory):
     (folder / "chain.pem").write_text(chain)
     indented = (folder / "root.pem").read_text().replace("\n", "\r\n  ")
     (folder / "saved.pem").write_bytes(f"\ufeffca: |\r\n  {indented}".encode())
+    (folder / "wide.pem").write_text((folder / "root.pem").read_text(), "utf-16")
     return folder
 
 
@@ -48,7 +49,7 @@ def shake_hands(folder, ca):
     return client.getpeercert()["subjectAltName"]
 
 
-@pytest.mark.parametrize("ca", ["root.pem", "middle.pem", "saved.pem"])
+@pytest.mark.parametrize("ca", ["root.pem", "middle.pem", "saved.pem", "wide.pem"])
 def test_a_root_an_intermediate_and_an_indented_file_are_trusted(folder, ca):
     assert shake_hands(folder, ca) == (("DNS", "localhost"),)
 
@@ -56,3 +57,18 @@ def test_a_root_an_intermediate_and_an_indented_file_are_trusted(folder, ca):
 def test_another_authority_is_not_trusted(folder):
     with pytest.raises(ssl.SSLCertVerificationError):
         shake_hands(folder, "other.pem")
+
+
+def test_an_option_overrides_only_its_own_variable(folder, monkeypatch):
+    token = f"trilog-client-{'0' * 64}"
+    (folder / "token").write_text(f"{token}\r\n", "utf-16")
+    monkeypatch.setenv("TRILOG_TOKEN_FILE", str(folder / "token"))
+    monkeypatch.setenv("TRILOG_TLS_CA", str(folder / "root.pem"))
+
+    def settings(**options):
+        connection = trilog.Client("a:1", **options)._transport.connection
+        return connection.urls[0], connection.headers.get("authorization")
+
+    assert settings() == ("https://a:1", f"Bearer {token}")
+    assert settings(tls_ca="") == ("http://a:1", f"Bearer {token}")
+    assert settings(token="") == ("https://a:1", None)

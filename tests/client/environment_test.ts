@@ -1,9 +1,10 @@
 /** These tests check which options a client takes from the environment. */
 
 import { assert, assertEquals, assertFalse, assertThrows } from "@std/assert";
+import { Buffer } from "node:buffer";
 import { join } from "@std/path";
 import { TrilogError } from "../../lib/base/errors.ts";
-import { withEnvironment } from "../../lib/client/system_options.ts";
+import { withEnvironment, withStoreEnvironment } from "../../lib/client/system_options.ts";
 import { temporaryDirectory } from "../support/surroundings.ts";
 
 const folder = temporaryDirectory();
@@ -14,13 +15,13 @@ function file(name: string, text: string): string {
   return join(folder, name);
 }
 
-function optionsWith(variables: Record<string, string>, options = {}) {
+function optionsWith(variables: Record<string, string>, options = {}, read = withEnvironment) {
   const set = (name: string, value?: string) =>
     value === undefined ? Deno.env.delete(`TRILOG_${name}`) : Deno.env.set(`TRILOG_${name}`, value);
   const before = NAMES.map((name) => Deno.env.get(`TRILOG_${name}`));
   try {
     for (const name of NAMES) set(name, variables[name]);
-    return withEnvironment(options);
+    return read(options);
   } finally {
     NAMES.forEach((name, at) => set(name, before[at]));
   }
@@ -42,11 +43,46 @@ Deno.test("a client without bootstrap takes its addresses, CA and login from the
   assert(optionsWith({ TLS_CA: "system" }).sockets !== undefined);
 });
 
-Deno.test("a client with bootstrap ignores the environment, even if the option is undefined", () => {
-  for (const bootstrap of [["c:3"], undefined]) {
-    assertEquals(optionsWith(SECURE, { bootstrap }), { bootstrap });
+Deno.test("an option overrides only its own variable, and an empty one means none", () => {
+  const variables = { ...SECURE, PASSWORD_FILE: file("password", "word") };
+  const inherited = { bootstrap: ["a:1", "s2=b:2"], tlsCa: "the CA", token: "secret" };
+  for (const bootstrap of [{}, { bootstrap: ["c:3"] }, { bootstrap: undefined }]) {
+    for (const tlsCa of [{}, { tlsCa: "own" }, { tlsCa: "" }]) {
+      for (const token of [{}, { token: "own" }, { token: "" }]) {
+        const given = { ...bootstrap, ...tlsCa, ...token };
+        assertEquals(optionsWith(variables, given), { ...inherited, ...given });
+        const { bootstrap: _, ...access } = { ...inherited, ...given };
+        const ofStore = optionsWith(variables, { ...tlsCa, ...token }, withStoreEnvironment);
+        assertEquals(ofStore, access);
+      }
+    }
   }
-  assertEquals(optionsWith(SECURE, { servers: ["c:3"] }), { servers: ["c:3"] });
+  const { user, password } = optionsWith(variables, { bootstrap: ["c:3"], user: "ann" });
+  assertEquals([user, password], ["ann", "word"]);
+  assertEquals(optionsWith({ USER: "ann" }, { token: "" }).user, undefined);
+});
+
+Deno.test("commands, servers and misspelt options get nothing from the environment", () => {
+  const bootstrap = ["c:3"];
+  for (const own of [{ bootstrap, sockets: {} }, { bootstrap, caller: {} }, { servers: ["c:3"] }]) {
+    assertEquals(optionsWith(SECURE, own), own);
+  }
+});
+
+Deno.test("a file in UTF-16 gives the same options, and an option in UTF-16 is named", () => {
+  const utf16 = (name: string, text: string) => {
+    Deno.writeFileSync(join(folder, name), Buffer.from(text, "utf16le"));
+    return join(folder, name);
+  };
+  const path = utf16("wide", "\uFEFFsecret\r\n");
+  const { token, tlsCa } = optionsWith({ TOKEN_FILE: path, TLS_CA: path });
+  assertEquals([token, tlsCa], ["secret", "secret\r\n"]);
+  assertEquals(optionsWith({ USER: "ann", PASSWORD_FILE: path }).password, "secret");
+  assertThrows(() => optionsWith({ TOKEN_FILE: utf16("bare", "secret") }), TrilogError, "UTF-8");
+  for (const name of ["token", "password", "tlsCa"]) {
+    const given = { [name]: Deno.readTextFileSync(path) };
+    assertThrows(() => optionsWith({}, given), TrilogError, `${name}: it contains NUL`);
+  }
 });
 
 Deno.test("a variable that cannot be used is named, but its value is not shown", () => {

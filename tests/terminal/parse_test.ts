@@ -3,6 +3,7 @@
 import { assertEquals, assertMatch, assertStringIncludes, assertThrows } from "@std/assert";
 import { TrilogError } from "../../lib/base/errors.ts";
 import { type Command, defineCommand } from "../../lib/terminal/command.ts";
+import { queueFlags } from "../../lib/terminal/common_flags.ts";
 import { parseCommand, resolveCommand } from "../../lib/terminal/parse.ts";
 import { throwsWith } from "../support/refusals.ts";
 
@@ -324,4 +325,18 @@ Deno.test("a command that needs no -- takes its flags from among the words", () 
   assertEquals(parse("set x -- --at"), [undefined, false, "set x --at"]);
   assertEquals(parse("-- set x --json"), [undefined, false, "set x --json"]);
   assertThrows(() => parse("--ta here set x 1"), Error, "there is no such flag");
+});
+
+Deno.test("a typed login takes precedence over the variables of the other kind of login", () => {
+  const command = { ...everyFlag, positionals: {}, flags: queueFlags };
+  const variables = { TRILOG_USER: "ann", TRILOG_PASSWORD_FILE: "word", TRILOG_TLS_CA: "ca" };
+  const loginOf = (...words: string[]) => {
+    const { flags } = parseCommand(command, words, (name) => variables[name]);
+    return [flags.tokenFile, flags.user, flags.passwordFile, flags.tlsCa];
+  };
+  assertEquals(loginOf("--token-file", "token"), ["token", undefined, undefined, "ca"]);
+  assertEquals(loginOf("--user", "bob"), [undefined, "bob", "word", "ca"]);
+  for (const flag of ["--user", "--password-file"]) {
+    assertThrows(() => loginOf("--token-file", "token", flag, "x"), TrilogError, "give only one");
+  }
 });

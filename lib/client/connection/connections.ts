@@ -90,13 +90,13 @@ export function createConnections(client: ConnectionOwner, options: ClientOption
     clock: client.clock,
     random: client.random,
     counters: newCounters(),
-    sockets: options.tlsCa === undefined
+    sockets: options.tlsCa === undefined || options.tlsCa === ""
       ? options.sockets
       : new TlsSockets({ certificateAuthorities: [options.tlsCa], certificate: null }),
   });
 }
 
 function credentialOf({ user, password = "", token, credential }: ClientOptions): Credential {
-  if (user !== undefined) return userCredential(user, password);
+  if (user) return userCredential(user, password);
   return credential ?? tokenCredential(tokenOption(token));
 }

@@ -10,6 +10,7 @@ import type { Caller } from "../../consensus/net/rpc_client.ts";
 import { errorReason, ServerFailures } from "../../base/async/failures.ts";
 import { resolvesWithin, Retry } from "../../base/async/retry.ts";
 import { ClusterLoss } from "./cluster_loss.ts";
+import { Fallbacks } from "./fallbacks.ts";
 import { ClusterRestoredError, type Succession } from "./succession.ts";
 import { failureOf, isConclusive } from "./unknown_outcomes.ts";
 import { LeaderTracker } from "./leader_tracker.ts";
@@ -52,7 +53,7 @@ export class Managers {
   /**
    * `bootstrap` lists the addresses of some managers, and the other managers are discovered from
    * metadata. The bootstrap addresses always remain candidates, because the metadata may be older
-   * than the bootstrap list.
+   * than the bootstrap list. Servers pass no `fallbacks`, because their lists are never a default.
    */
   constructor(
     private readonly caller: Caller,
@@ -60,6 +61,7 @@ export class Managers {
     random: Random,
     readonly bootstrap: readonly string[],
     private readonly succession: Succession | null = null,
+    private readonly fallbacks: Fallbacks = new Fallbacks([]),
   ) {
     this.tracker = new LeaderTracker(bootstrap, random, true);
     this.loss = new ClusterLoss(clock, () => this.tracker.candidates);
@@ -79,6 +81,7 @@ export class Managers {
     this.names.clear();
     for (const { id, address } of managers) this.names.set(address, id);
     const addresses = managers.map(({ address }) => address);
+    for (const address of addresses) this.fallbacks.confirm(address);
     this.tracker.update([...new Set([...addresses, ...this.bootstrap])], null);
   }
 
@@ -150,7 +153,7 @@ export class Managers {
     if (result.kind === "answered") return method.answer.decode(result.response, method.name);
     const error = result.kind === "refused"
       ? result.error
-      : unreachableError(failures, result.error!);
+      : this.fallbacks.explain(unreachableError(failures, result.error!));
     const failure = failureOf({ kind: result.kind, error }, method, retry.mayHaveHappened);
     if (this.succession === null || this.loss.errorAfter(error) === null) throw failure;
     throw await this.succession.errorFor(failure);
@@ -184,6 +187,11 @@ export class Managers {
     };
     const callManager = async (address: string, deadlineMs: number): Promise<Outcome> => {
       try {
+        if (this.fallbacks.needsCheck(address)) {
+          unsent.add(address);
+          await this.fallbacks.check(calls, address, deadlineMs);
+          unsent.delete(address);
+        }
         const held = attempts.admit();
         if (held !== null) await held;
         const call = callEncoded(calls, address, method, request, deadlineMs, attempts.next());

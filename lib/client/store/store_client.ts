@@ -19,9 +19,13 @@ import { rejectForApplication } from "../application_wording.ts";
 import type { Lock, LockHolder, LockOptions, WatchLockOptions } from "./lock_types.ts";
 import { Locks } from "./locks.ts";
 import { addressesOption, tokenOption } from "../options.ts";
+import { withStoreEnvironment } from "../system_options.ts";
 import { type FieldNames, requireKnownFields } from "../known_fields.ts";
 
-/** Options for connecting to the nodes of `trilog kv`. Only `nodes` is required. */
+/**
+ * Options for connecting to the nodes of `trilog kv`. Only `nodes` is required. `token` and `tlsCa`
+ * default to the files in `TRILOG_TOKEN_FILE` and `TRILOG_TLS_CA`. Pass an empty one to use none.
+ */
 export interface StoreClientOptions {
   /** The addresses (`host:port` or `name=host:port`) of one or more nodes. */
   readonly nodes: readonly string[];
@@ -112,7 +116,7 @@ export class StoreClient {
       clock: this.clock,
       random: this.random,
       counters: newCounters(),
-      sockets: tlsCa === undefined
+      sockets: tlsCa === undefined || tlsCa === ""
         ? options.sockets
         : new TlsSockets({ certificateAuthorities: [tlsCa], certificate: null }),
     });
@@ -127,7 +131,7 @@ export class StoreClient {
    * options.
    */
   static unconnected(options: StoreClientOptions): StoreClient {
-    return new StoreClient(options);
+    return new StoreClient(withStoreEnvironment(options));
   }
 
   /**
@@ -138,7 +142,7 @@ export class StoreClient {
     options: StoreClientOptions,
     deadlineMs: number = 5_000,
   ): Promise<StoreClient> {
-    const client = new StoreClient(options);
+    const client = StoreClient.unconnected(options);
     try {
       await client.kv.revision({ timeoutMs: deadlineMs });
       return client;

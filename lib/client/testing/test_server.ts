@@ -50,7 +50,11 @@ export async function startServer(options: TestServerOptions = {}): Promise<Test
   const timer = systemClock.after(START_TIMEOUT_MS, () => void process.stop());
   try {
     const address = await process.address;
-    const client = await Client.connect({ bootstrap: [address] }, START_TIMEOUT_MS);
+    // The environment may have the login and the CA of another cluster.
+    const client = await Client.connect(
+      { bootstrap: [address], token: "", tlsCa: "" },
+      START_TIMEOUT_MS,
+    );
     return new TestServer(address, client, process.stop);
   } catch (thrown) {
     await process.stop();

@@ -2,6 +2,7 @@
 
 import base64
 import importlib
+import json
 import os
 import re
 from collections.abc import Sequence
@@ -19,7 +20,10 @@ MAX_TIMEOUT = 45
 
 
 class ClientOptions(TypedDict, total=False):
-    """The options of a client. Those that are omitted come from the environment."""
+    """The options of a client. Those that are omitted come from the environment.
+
+    Pass an empty `token` or `tls_ca` to use none.
+    """
 
     #: The name of the user. The default is `TRILOG_USER`.
     user: str | None
@@ -59,7 +63,8 @@ def connection_of(bootstrap: str | Sequence[str] | None, options: ClientOptions)
     addresses = bootstrap.split(",") if isinstance(bootstrap, str) else bootstrap
     if not addresses:
         raise invalid("use option bootstrap", "it has no address")
-    tls_ca = os.fspath(options.get("tls_ca") or os.environ.get("TRILOG_TLS_CA", "")) or None
+    given_ca = options.get("tls_ca")
+    tls_ca = os.fspath(os.environ.get("TRILOG_TLS_CA", "") if given_ca is None else given_ca) or None
     timeout = seconds_of("timeout", options.get("timeout", 30))
     if timeout > MAX_TIMEOUT:
         reason = f"the limit is {MAX_TIMEOUT} seconds, or a repeated request could add a job twice"
@@ -105,10 +110,10 @@ def _url_of(address: str, needs_tls: bool) -> str:
 
 def _login(options: ClientOptions) -> dict[str, str]:
     user, password, token = options.get("user"), options.get("password"), options.get("token")
-    if token is not None and user is not None:
+    if token and user:
         raise invalid("log in", "give either the option token or the option user")
-    if token is None:
-        user = user or os.environ.get("TRILOG_USER")
+    if token is None and user is None:
+        user = os.environ.get("TRILOG_USER")
     if user:
         password = _password_in_file() if password is None else password
         if password is None:
@@ -119,7 +124,7 @@ def _login(options: ClientOptions) -> dict[str, str]:
     if password is not None:
         raise invalid("log in", "the option password needs the option user")
     token = _secret("TRILOG_TOKEN_FILE") if token is None else token
-    if token is None:
+    if not token:
         return {}
     # HTTP sends the token itself, and the cluster token would let a listener act as a server.
     if not re.fullmatch("trilog-client-[0-9a-f]{64}", token.strip()):
@@ -132,16 +137,23 @@ def _password_in_file() -> str | None:
     """As for the command, the password is the first line that is not blank."""
     if (text := _secret("TRILOG_PASSWORD_FILE")) is None:
         return None
-    for line in re.split(r"\r?\n", text):
-        if line.strip():
-            return line
-    raise invalid("use the file that TRILOG_PASSWORD_FILE names", "it is empty")
+    return next(line for line in re.split(r"\r?\n", text) if line.strip())
 
 
 def _secret(variable: str) -> str | None:
-    path = os.environ.get(variable)
+    if not (path := os.environ.get(variable)):
+        return None
     try:
-        return Path(path).read_bytes().decode("utf-8-sig") if path else None
+        text = file_text(path)
     except (OSError, UnicodeError) as error:
         message = f"Cannot read the file that {variable} names: {error}"
         raise TrilogError("invalid_argument", message) from error
+    if not text.strip():
+        raise invalid(f"use the file that {variable} names", "it is empty")
+    return text
+
+
+def file_text(path: str, errors: str = "strict") -> str:
+    """Windows PowerShell saves text as UTF-16."""
+    content = Path(path).read_bytes()
+    return content.decode(json.detect_encoding(content), errors)

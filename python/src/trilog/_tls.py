@@ -7,9 +7,8 @@ A web server may import the application, fork, and only then let gevent replace 
 import os
 import re
 import ssl
-from pathlib import Path
 
-from ._connection import Connection
+from ._connection import Connection, file_text
 from ._errors import invalid
 
 _CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----")
@@ -39,7 +38,7 @@ class TlsContexts:
     def _read(self, path: str) -> None:
         """Keeps the text, because a forked process may have another directory or another user."""
         try:
-            text = Path(path).read_text("ascii", errors="ignore")
+            text = file_text(path, errors="ignore").encode("ascii", "ignore").decode()
             blocks = _CERTIFICATE.findall(text)
             # Only a file can hold OpenSSL's trusted certificates.
             if blocks and "BEGIN TRUSTED CERTIFICATE" not in text:
