@@ -129,6 +129,11 @@ const SERVER_METRICS = {
     "Always 1. The server has no working link to this peer, although the peer is running.",
     "peer",
   ),
+  trilog_groups_unprotected: gauge(
+    "In a cluster of two servers, the Raft groups whose writes this server acknowledges alone, " +
+      "because the second replica is `joining` or `out_of_sync`.",
+    "cause",
+  ),
   trilog_feature_level: gauge(
     "The feature level that a node of `trilog/raft` has applied, or 0 while it is joining.",
   ),

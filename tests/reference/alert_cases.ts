@@ -249,6 +249,12 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
     }],
   },
   TrilogClustersConflict: lasting("trilog_cluster_conflict", 1, 0, SERVER),
+  TrilogSecondServerIsOutOfSync: lasting(
+    'trilog_groups_unprotected{cause="out_of_sync"}',
+    1,
+    0,
+    SERVER,
+  ),
   TrilogLinkIsBroken: lasting('trilog_link_broken{peer="s2"}', 1, 0, `${SERVER},peer="s2"`),
   TrilogCompactionLacksSpace: lasting(
     "trilog_partition_compaction_missing_bytes",

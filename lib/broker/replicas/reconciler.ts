@@ -556,7 +556,7 @@ export class Reconciler {
     if (bootstrap) this.bootstrapped.push([raftGroupId, initialMembers[0]]);
     this.options.hosting.create({
       ...assigned,
-      bootstrap: bootstrap ? this.firstMembership(initialMembers) : null,
+      bootstrap: bootstrap ? this.firstMembership(assigned) : null,
       assignedVersion: this.options.assignments.version,
       rejoinFence: bootstrap
         ? { index: 0, term: 0 }
@@ -564,10 +564,16 @@ export class Reconciler {
     });
   }
 
-  private firstMembership(initialMembers: readonly ReplicaId[]): Membership {
+  /** A second replica is a learner from the start, so that the first writes wait for it too. */
+  private firstMembership({ initialMembers, replicas }: AssignedReplica): Membership {
     const voters = [...initialMembers].sort();
-    const nodes = Object.fromEntries(voters.map((id) => [id, this.options.assignments.nodeOf(id)]));
-    return { ...NO_MEMBERS, voters, nodes };
+    const hasLearner = replicas.length === 2 && voters.join() === replicas[0];
+    const learners = hasLearner ? [replicas[1]] : [];
+    const { assignments } = this.options;
+    const nodes = Object.fromEntries(
+      [...voters, ...learners].map((id) => [id, assignments.nodeOf(id)]),
+    );
+    return { ...NO_MEMBERS, voters, learners, nodes };
   }
 
   private changeMembers(

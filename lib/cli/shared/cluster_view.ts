@@ -21,6 +21,7 @@ import {
 } from "../../monitor/explain/evidence.ts";
 import { faultToleranceOf } from "../../monitor/explain/reports/fault_tolerance.ts";
 import { brokenLinksOf, impairmentsOf } from "../../monitor/explain/findings/fitness_findings.ts";
+import { loneWritersOf } from "../../monitor/explain/findings/second_replica_findings.ts";
 import { growthOf } from "../../monitor/explain/reports/growth.ts";
 import { leaderRackOf, leaderRackText } from "../../monitor/explain/reports/leader_rack.ts";
 import { rackToleranceOf } from "../../monitor/explain/reports/rack_tolerance.ts";
@@ -48,7 +49,9 @@ export function statusLines(
 ): string[] {
   const { clusterId, version, term } = status;
   const impairments = impairmentsOf({ contacts });
-  const parts = [...impairments.map(({ text }) => text), summary(status, stale)].join("; ");
+  const parts = [...impairments.map(({ text }) => text), summary(status, stale, contacts)].join(
+    "; ",
+  );
   return [
     ...(outage === null
       ? [`${HEADLINES[clusterState(status, stale, impairments)]}: ${parts}`]
@@ -199,7 +202,7 @@ const HEADLINES: Readonly<Record<ClusterState, string>> = {
   no_quorum: "TROUBLE",
 };
 
-function summary(status: ClusterStatus, stale: boolean): string {
+function summary(status: ClusterStatus, stale: boolean, contacts: Evidence["contacts"]): string {
   const { managers, brokers, partitions } = status;
   if (stale) {
     const userPartitions = counted(partitions.filter(isUserPartition).length, "partition");
@@ -213,7 +216,10 @@ function summary(status: ClusterStatus, stale: boolean): string {
   const replicated = partitions.some(isUserPartition)
     ? partitions.filter(isUserPartition)
     : partitions;
-  const underReplicated = lowReplicationOf(replicated);
+  const isCopying = loneWritersOf({ contacts }, "joining").length > 0;
+  // A replica that lacks acknowledged writes is not counted.
+  const isProtected = !isCopying && loneWritersOf({ contacts }, "out_of_sync").length === 0;
+  const underReplicated = isProtected ? lowReplicationOf(replicated) : null;
   const growth = growthOf(status);
   const store = partitions.find(isStorePartition);
   const storeState = store === undefined ? "ok" : partitionState(store, brokers);
@@ -225,6 +231,7 @@ function summary(status: ClusterStatus, stale: boolean): string {
     ...fractionText(managers.filter(isOutOfContact), `${managers.length} managers SILENT`),
     brokersPart(status),
     partitionsPart(rows.filter(isUserPartition), "partition"),
+    ...isCopying ? ["the second replicas are being copied"] : [],
     ...underReplicated === null ? [] : [
       `${
         underReplicated.count === replicated.length ? "all" : underReplicated.count

@@ -5,6 +5,7 @@
 
 import type { Core, Leadership } from "./core.ts";
 import { broadcastHeartbeat } from "./heartbeat.ts";
+import { limitToLearners } from "./learner_sync.ts";
 import { entryBytes } from "./log.ts";
 import { encodeMembership, isJoint, leaveMembership } from "./membership.ts";
 import { quorumValue } from "./quorum.ts";
@@ -68,7 +69,7 @@ export function advanceCommit(core: Core, leadership: Leadership): void {
   // An old leader may still serve reads under its lease, and a commit now would make those reads
   // stale.
   if (core.nowMs < leadership.leaseWaitUntilMs) return;
-  const index = quorumValue(core.membership, core.matchOf);
+  const index = limitToLearners(core, leadership, quorumValue(core.membership, core.matchOf));
   if (index <= log.commit || log.termAt(index) !== core.term) return;
   const before = log.commit;
   log.commitTo(index);

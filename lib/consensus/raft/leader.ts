@@ -9,6 +9,7 @@ import { levelOf } from "../../base/levels.ts";
 import { advanceCommit, appendEntry, appendMembership, uncommittedBytes } from "./commit.ts";
 import { type Core, Leadership } from "./core.ts";
 import { broadcastHeartbeat, postponeHeartbeat } from "./heartbeat.ts";
+import { learnerDeadlineMs } from "./learner_sync.ts";
 import { renewDeadlineMs } from "./lease.ts";
 import { enterMembership, isJoint, validateTarget, withLevel } from "./membership.ts";
 import { quorumValue } from "./quorum.ts";
@@ -40,6 +41,8 @@ export function becomeLeader(core: Core): void {
   core.leadership = leadership;
   leadership.uncommittedBytes = uncommittedBytes(core);
   core.membershipChanged();
+  // The previous term may have promised that they have every acknowledged entry.
+  for (const progress of leadership.progress.values()) progress.sync = "in_sync";
   if (raised !== null) appendMembership(core, leadership, raised, 0);
   appendEntry(core, leadership, EntryKind.noop, 0, EMPTY_BYTES);
   broadcastHeartbeat(core, leadership);
@@ -150,7 +153,9 @@ export function tickLeader(core: Core, leadership: Leadership): void {
   const { transfer } = leadership;
   if (transfer !== null && core.nowMs >= transfer.deadlineMs) leadership.transfer = null;
   continueTransfer(core, leadership);
-  if (core.log.commit < leadership.noop) advanceCommit(core, leadership);
+  if (core.log.commit < leadership.noop || core.nowMs >= learnerDeadlineMs(core, leadership)) {
+    advanceCommit(core, leadership);
+  }
   if (core.leadership === leadership && core.nowMs >= leadership.heartbeatDueMs) {
     broadcastHeartbeat(core, leadership, true);
   }
@@ -188,6 +193,7 @@ export function leaderDeadlineMs(core: Core, leadership: Leadership): number {
     checkQuorumDeadlineMs(core, leadership),
     renewDeadlineMs(core, leadership),
     stallDeadlineMs(core, leadership),
+    learnerDeadlineMs(core, leadership),
     transfer?.deadlineMs ?? Infinity,
     core.log.commit < noop && leaseWaitUntilMs > core.nowMs ? leaseWaitUntilMs : Infinity,
   );

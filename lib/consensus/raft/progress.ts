@@ -8,7 +8,7 @@
  *   snapshot.
  */
 
-import type { Index, ProgressStatus, ReplicaId } from "./types.ts";
+import type { Index, LearnerSync, ProgressStatus, ReplicaId } from "./types.ts";
 
 interface Inflight {
   readonly last: Index;
@@ -71,6 +71,10 @@ export class Progress {
   meanEntryBytes = Infinity;
   /** The time that the follower took to acknowledge its last entries. */
   lastAckDelayMs = 0;
+  /** Whether a group's only voter waits for this member. See learner_sync.ts. */
+  sync: LearnerSync = "joining";
+  /** The oldest entry whose commit waits for this member, or null. */
+  awaited: { readonly index: Index; readonly sinceMs: number } | null = null;
 
   constructor(id: ReplicaId, next: Index, nowMs: number, sinceRound: number) {
     this.id = id;
@@ -139,6 +143,11 @@ export class Progress {
     if (this.commitSent > 0 || commit <= this.acknowledgedCommit) return;
     this.commitSent = commit;
     this.commitRound = round;
+  }
+
+  dropFromSync(): void {
+    if (this.sync === "in_sync") this.sync = "out_of_sync";
+    this.awaited = null;
   }
 
   toProbe(next: Index): void {

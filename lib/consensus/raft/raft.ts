@@ -245,6 +245,11 @@ export class Raft {
     return this.core.leadership?.progress.get(follower)?.oldest?.sentMs ?? null;
   }
 
+  /** Whether a commit of this leader waits for a learner. See learner_sync.ts. */
+  awaitsLearner(id: ReplicaId): boolean {
+    return (this.core.leadership?.progress.get(id)?.awaited ?? null) !== null;
+  }
+
   /** A cheap way to read {@link RaftStatus.idle}. */
   get isIdle(): boolean {
     return isIdle(this.core);

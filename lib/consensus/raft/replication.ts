@@ -194,6 +194,9 @@ export function onSnapshotSent(core: Core, to: ReplicaId, ok: boolean): void {
  */
 export function followerUnreachable(core: Core, leadership: Leadership, id: ReplicaId): void {
   const progress = leadership.progress.get(id);
+  const wasAwaited = progress !== undefined && progress.awaited !== null;
+  progress?.dropFromSync();
+  if (wasAwaited) advanceCommit(core, leadership);
   if (progress?.state !== "replicate") return;
   progress.toProbe(progress.match + 1);
   progress.recordProbe(leadership.rounds.latest, core.nowMs);
@@ -248,6 +251,9 @@ function onAccepted(core: Core, leadership: Leadership, progress: Progress, matc
   const matchAdvanced = progress.recordAck(match, core.nowMs);
   if (progress.state !== "replicate" && match >= core.log.base.index) progress.toReplicate();
   leadership.sendPending = true;
+  // Under a steady load, a learner is always behind by the entries in flight.
+  const isKeepingUp = matchAdvanced && progress.next > core.log.commit;
+  if (isKeepingUp || match >= core.log.commit) progress.sync = "in_sync";
   if (!matchAdvanced) return;
   advanceCommit(core, leadership);
   if (core.leadership === leadership) continueTransfer(core, leadership);
@@ -281,6 +287,7 @@ export function onHeartbeatResponse(core: Core, response: HeartbeatResponse): vo
   if (leadership === null || progress === undefined) return;
   if (response.round < progress.sinceRound) return;
   recordContact(core, leadership, progress, response.round);
+  if (progress.match === core.log.last.index) progress.sync = "in_sync";
   const { oldest, paused, probeRound, probeSentMs } = progress;
   const { heartbeatMs } = core.options;
   if (paused && response.round > probeRound && core.nowMs - probeSentMs >= heartbeatMs) {

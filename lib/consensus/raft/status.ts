@@ -3,6 +3,7 @@
 import type { Core } from "./core.ts";
 import { electionDueMs } from "./election.ts";
 import { leaderDeadlineMs } from "./leader.ts";
+import { learnerSyncOf } from "./learner_sync.ts";
 import { leaseUntilMs } from "./lease.ts";
 import { isJoint } from "./membership.ts";
 import type { Progress } from "./progress.ts";
@@ -32,6 +33,7 @@ export function statusOf(core: Core): RaftStatus {
     leaseUntilMs: leaseUntilMs(core),
     removed: core.removed,
     transferTo: leadership?.transfer?.to ?? null,
+    learnerSync: learnerSyncOf(core),
     progress: leadership === null
       ? []
       : [...leadership.progress.values()].map((progress) => progress.status()),

@@ -487,7 +487,20 @@ export interface RaftOptions {
    * before its no-op. By default it keeps the level.
    */
   readonly leaderLevel?: (() => number) | undefined;
+  /** Makes a group's only voter wait for its learners. By default, learners delay no commit. */
+  readonly learners?: LearnerPolicy | undefined;
 }
+
+/** See learner_sync.ts. */
+export interface LearnerPolicy {
+  /** How long an entry waits for a learner, which is then out of sync. */
+  readonly timeoutMs: number;
+  /** Returns the time since a member's process was last heard, or Infinity if it is down. */
+  silenceMs(id: ReplicaId): number;
+}
+
+/** A learner is `joining` until it has caught up for the first time. */
+export type LearnerSync = "joining" | "in_sync" | "out_of_sync";
 
 /** The state that storage recovered, from which a core starts. */
 export interface InitialState {
@@ -566,6 +579,11 @@ export interface RaftStatus {
    * replica does not campaign.
    */
   readonly removed: boolean;
+  /**
+   * On a leader that waits for its learners, the state of the best one. Unless it is `in_sync`, the
+   * leader commits alone. It is null on every other node.
+   */
+  readonly learnerSync: LearnerSync | null;
   /** The progress of the other members. It is empty unless this node is the leader. */
   readonly progress: readonly ProgressStatus[];
   /** The monotonic time at which the next tick is needed, so that a host can sleep until then. */

@@ -20,6 +20,7 @@ import { hasClusterConflictIn } from "./findings/conflict_findings.ts";
 import { corruptGroupsIn } from "./findings/corruption_findings.ts";
 import { diskUsageIn } from "./reports/disk_reports.ts";
 import type { Contact, ReplicaLag } from "./evidence.ts";
+import { unprotectedGroupsIn } from "./findings/second_replica_findings.ts";
 import { fitnessReportsIn } from "./findings/fitness_findings.ts";
 import { identitiesIn } from "./findings/identities.ts";
 import { joinListIn } from "./findings/join_lists.ts";
@@ -178,6 +179,7 @@ export function reportsIn(
     hasClusterConflict: hasClusterConflictIn(families),
     corruptGroups: corruptGroupsIn(families),
     copyStart: copyStartIn(families),
+    unprotectedGroups: unprotectedGroupsIn(families),
     droppedLines: droppedLinesIn(families),
     loopDelays: loopDelaysIn(id, families),
     ...timeReportsIn(families),

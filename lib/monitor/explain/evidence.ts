@@ -33,6 +33,8 @@ export interface Contact {
   readonly disk?: DiskUsage;
   readonly memory?: MemoryUsage | undefined;
   readonly hasSlowDisk?: boolean;
+  /** The Raft groups whose writes this server acknowledges alone, by the second replica's state. */
+  readonly unprotectedGroups?: { readonly joining: number; readonly out_of_sync: number };
   /** Whether another cluster claims this server, or the address of one of its peers. */
   readonly hasClusterConflict?: boolean;
   /** The delay of the server's event loop, and those of its overloaded peers. */

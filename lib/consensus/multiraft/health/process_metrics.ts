@@ -18,6 +18,7 @@ const MIN_REPORTED_LAG = 100;
 export function processMetricFamilies(process: ServerProcess): MetricFamily[] {
   const { host, options, rpc, counters } = process;
   const totals = { groups: 0, led: 0, uncommitted: 0, unapplied: 0 };
+  const unprotected = { joining: 0, out_of_sync: 0 };
   const lags: Series<[string, string]>[] = [];
   const unconfirmed: Series<[string, string]>[] = [];
   const corrupt: Series<[string]>[] = [];
@@ -28,7 +29,8 @@ export function processMetricFamilies(process: ServerProcess): MetricFamily[] {
     ) {
       corrupt.push([[replica.group], 1]);
     }
-    const { commit, last, applied, progress } = replica.status();
+    const { commit, last, applied, progress, learnerSync } = replica.status();
+    if (learnerSync !== null && learnerSync !== "in_sync") unprotected[learnerSync] += 1;
     for (const follower of progress) {
       const value = followerLag(follower, last.index);
       if (value > MIN_REPORTED_LAG) lags.push([[replica.group, follower.id], value]);
@@ -52,6 +54,10 @@ export function processMetricFamilies(process: ServerProcess): MetricFamily[] {
     ...process.fitness?.metricFamilies() ?? [],
     metric("trilog_groups", totals.groups),
     metric("trilog_groups_led", totals.led),
+    ...options.learnerTimeoutMs === undefined ? [] : [labelledMetric(
+      "trilog_groups_unprotected",
+      Object.entries(unprotected).map(([cause, count]) => [[cause], count]),
+    )],
     metric("trilog_uncommitted_entries", totals.uncommitted),
     metric("trilog_unapplied_entries", totals.unapplied),
     metric("trilog_running_calls", rpc.running),

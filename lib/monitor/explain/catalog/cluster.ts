@@ -61,6 +61,20 @@ export const CLUSTER_FINDINGS = {
         "firewalls between the two, in both directions.",
     },
   },
+  replica_out_of_sync: {
+    level: "trouble",
+    meaning: "The first of two servers acknowledges writes alone, because the second is behind.",
+    alert: {
+      name: "TrilogSecondServerIsOutOfSync",
+      expression: ['max by (job, server) (trilog_groups_unprotected{cause="out_of_sync"}) > 0'],
+      duration: "1m",
+      severity: "warning",
+      summary: "{{ $labels.server }} acknowledges writes alone",
+      description:
+        "The second of two servers does not store new writes, so the loss of the first " +
+        "disk would lose them. Check that the second server is running and has disk space.",
+    },
+  },
   cluster_conflict: {
     level: "trouble",
     meaning: "Two clusters claim the same server, and both may acknowledge writes.",

@@ -11,6 +11,7 @@ import {
 } from "./disk_findings.ts";
 import type { Evidence, Finding } from "../evidence.ts";
 import { explainLinks, explainSlowDisks } from "./fitness_findings.ts";
+import { explainSecondReplicas } from "./second_replica_findings.ts";
 import { explainOverloads } from "./overload_findings.ts";
 import { explainJobs } from "./job_findings.ts";
 import { explainBacklogs, explainLags } from "./lagging.ts";
@@ -36,6 +37,7 @@ const SERVER_DIAGNOSES: readonly ((evidence: Evidence) => Finding[])[] = [
   explainClusterConflicts,
   explainMemory,
   explainSlowDisks,
+  explainSecondReplicas,
   explainOverloads,
   explainCorruption,
   explainClocks,

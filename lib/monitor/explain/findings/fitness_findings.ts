@@ -8,6 +8,7 @@ import { codeAndLevel } from "../catalog/mod.ts";
 import type { Contact, Evidence, Finding, Impairment } from "../evidence.ts";
 import { MIN_WRITABLE_BYTES } from "./outage.ts";
 import { explainOverloads } from "./overload_findings.ts";
+import { loneWritersOf } from "./second_replica_findings.ts";
 
 export interface BrokenLink {
   /** The names of the two servers, in alphabetical order. */
@@ -96,5 +97,9 @@ export function impairmentsOf({ contacts }: Pick<Evidence, "contacts">): Impairm
   });
   const overloads = explainOverloads({ contacts })
     .map(({ level, subject }) => ({ level, text: `${subject} is short of CPU time` }));
-  return [...links, ...disks, ...overloads];
+  const loneWriters = loneWritersOf({ contacts }, "out_of_sync").map(({ id }) => ({
+    level: codeAndLevel("replica_out_of_sync").level,
+    text: `${id} acknowledges writes alone, because the second server is out of sync`,
+  }));
+  return [...links, ...disks, ...overloads, ...loneWriters];
 }
