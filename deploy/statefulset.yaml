@@ -93,8 +93,6 @@ spec:
             - --join=trilog-0.trilog.$(NAMESPACE).svc:9001,trilog-1.trilog.$(NAMESPACE).svc:9001,trilog-2.trilog.$(NAMESPACE).svc:9001
             - --data=/var/lib/trilog/data
             - --token-file=/etc/trilog/token
-            # This flag is needed because the mounted token file is readable by the pod's group.
-            - --insecure
           ports:
             - containerPort: 9001
           # The server keeps within this limit. docs/operations/memory.md has a table of sizes.
@@ -126,6 +124,8 @@ spec:
         - name: secret
           secret:
             secretName: trilog
+            # A server refuses a token that users outside its group can read.
+            defaultMode: 0440
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -21,6 +21,8 @@ export interface PermissionGateOptions extends ServiceContext {
   readonly access: Access;
   /** The maximum number of partitions that clients may create, across all topics. */
   readonly maxPartitions: number;
+  /** Whether the servers have neither a token nor the local secret. */
+  readonly admitsAnyServer?: boolean | undefined;
 }
 
 /** The context of the services that answer clients. */
@@ -28,6 +30,10 @@ export interface GatedContext extends ServiceContext {
   readonly rpc: Handlers<Call>;
   readonly gate: PermissionGate;
 }
+
+export const USERS_NEED_TOKEN: string =
+  "users need a token, because without one any program can join as a server and copy all data. " +
+  "Make one with `trilog token create --out token`, and restart all servers with --token-file";
 
 const FLUSH_INTERVAL_MS = 1_000;
 const MAX_DENIALS_PER_FLUSH = 16;
@@ -101,6 +107,12 @@ export class PermissionGate {
       added,
       maxPartitions,
     );
+  }
+
+  /** Throws `invalid_argument` if users would protect nothing. `action` follows "Cannot". */
+  requireToken(action: string): void {
+    if (!this.options.admitsAnyServer) return;
+    throw new TrilogError("invalid_argument", `Cannot ${action}: ${USERS_NEED_TOKEN}`);
   }
 
   /** Records a request that was denied for lack of permission. */

@@ -68,6 +68,7 @@ export function serveRestores(context: GatedContext): void {
   serveChange(protocol.recordOriginMethod, recordOrigin, gate.cluster);
   serveChange(protocol.stageUsersMethod, stageUsers, (request, call) => {
     gate.cluster(request, call);
+    gate.requireToken("restore the users");
     for (const { verifiers } of request.users) refuseCostlyVerifiers(verifiers);
   });
   serve(rpc, protocol.openRestoreMethod, async (request, call) => {

@@ -2,6 +2,7 @@
  * PURE. This module declares the managers' methods for users, their permissions and the audit log.
  */
 
+import { REPEATED_REFUSALS_LEVEL } from "../base/levels.ts";
 import * as t from "../base/encoding/codec.ts";
 import { CLOSED_CLUSTERS_LEVEL, INSPECT_PERMISSION_LEVEL } from "../base/stored_levels.ts";
 import { queryMethod } from "./metadata.ts";
@@ -185,6 +186,14 @@ export const auditEntry = t.record({
   ...auditFields,
 });
 export type AuditEntry = t.Decoded<typeof auditEntry>;
+
+export const storedAuditEntry = t.record({
+  timeMs: t.whole,
+  ...auditFields,
+  /** The number of equal refusals that this entry has replaced. */
+  repeats: t.since(REPEATED_REFUSALS_LEVEL, t.whole, 0),
+});
+export type StoredAuditEntry = t.Decoded<typeof storedAuditEntry>;
 
 export const auditMethod = queryMethod("manager.audit", {
   /** The last `limits.auditEntries` entries, oldest first. */

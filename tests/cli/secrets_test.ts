@@ -96,6 +96,23 @@ testModes("a secret that others may read is refused, unless --insecure allows it
   assertThrows(() => serverSecret({}, true), TrilogError, "others may read it");
 });
 
+Deno.test("a secret of root may be read through its group, as Kubernetes mounts it", {
+  ignore: Deno.uid() !== 0,
+}, () => {
+  const tokenFile = written(temporaryDirectory(), "a token\n", 0o440);
+  const { uid } = Deno;
+  Deno.uid = () => 1_000;
+  try {
+    assertEquals(serverSecret({ tokenFile }, false).token, "a token");
+    for (const mode of [0o444, 0o460]) {
+      Deno.chmodSync(tokenFile, mode);
+      assertThrows(() => serverSecret({ tokenFile }, false), TrilogError, "others may read it");
+    }
+  } finally {
+    Deno.uid = uid;
+  }
+});
+
 testModes(
   "attack: another user can write to the data directory",
   (directory) => {

@@ -8,6 +8,7 @@ import type { PrivateFiles } from "./deno_private_file_types.ts";
 
 /** The permission bits for a file's group and for other users. */
 const GROUP_AND_OTHER_BITS = 0o077;
+const GROUP_READ_BIT = 0o040;
 const OTHER_WRITE_BIT = 0o002;
 
 const permissionBits: PrivateFiles = {
@@ -15,8 +16,10 @@ const permissionBits: PrivateFiles = {
   createFile: (path) =>
     Deno.openSync(path, { read: true, write: true, createNew: true, mode: 0o600 }),
   whyReadable(path) {
-    const { mode } = Deno.statSync(path);
-    if (mode === null || (mode & GROUP_AND_OTHER_BITS) === 0) return null;
+    const { uid, mode } = Deno.statSync(path);
+    // Kubernetes mounts secrets in this way. A process that is not root reads them through its group.
+    const allowed = uid === 0 && Deno.uid() !== 0 ? GROUP_READ_BIT : 0;
+    if (mode === null || (mode & GROUP_AND_OTHER_BITS & ~allowed) === 0) return null;
     return `others may read it (chmod 600 ${path})`;
   },
   whyWritable(path) {

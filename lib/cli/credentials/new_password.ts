@@ -6,8 +6,7 @@
 import { TrilogError } from "../../base/errors.ts";
 import { readTextLines } from "../../terminal/lines.ts";
 import type { Terminal } from "../../terminal/terminal.ts";
-import { secretLine } from "./secrets.ts";
-import { readTextFile } from "../../terminal/deno_text_file.ts";
+import { readPrivate, secretLine } from "./secrets.ts";
 
 export const newPasswordFlags = {
   newPasswordFile: {
@@ -26,7 +25,7 @@ const MAX_CHARACTERS = 256;
  */
 export async function readNewPassword(terminal: Terminal, file?: string): Promise<string> {
   const password = file !== undefined
-    ? secretLine(readTextFile(file))
+    ? secretLine(readPrivate(file, "password", {}))
     : terminal.stdinIsTerminal
     ? await promptTwice(terminal)
     : await readFromPipe(terminal.stdin);

@@ -82,12 +82,18 @@ export function processOptions(
   if (tls !== null) superviseTls(tls, logger.with({ node: flags.id }));
   const warnOfOwnSecret = (reason: string) =>
     logger.warn("no other server can connect to this one", { reason });
+  const secret = serverSecret(
+    flags,
+    isLoopback(flags.listen),
+    flags.isAlone ? warnOfOwnSecret : undefined,
+  );
   return {
     name: flags.id,
     listen: flags.listen,
     advertise: flags.advertise,
     gateways: defaultGateways,
-    ...serverSecret(flags, isLoopback(flags.listen), flags.isAlone ? warnOfOwnSecret : undefined),
+    ...secret,
+    admitsAnyServer: secret.token === "",
     storedSigningKey: flags.tokenFile === undefined ? new SigningKeyFile(flags.data) : undefined,
     ...serverDisk(flags.data, descriptorShares, logger),
     maxConnections: descriptorShares.connections,

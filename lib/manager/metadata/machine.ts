@@ -280,7 +280,6 @@ export class MetadataMachine implements StateMachine {
     if (command === undefined || (command.since ?? FIRST_LEVEL) > level) {
       throw malformed("there is no such command");
     }
-    const { timeMs } = context;
     this.current.refusals.refuseCopy(requestId, command.name);
     return this.current.requests.once(requestId, command.name, context, () => {
       refuseFrozenGroupCommand(command, level);
@@ -290,7 +289,7 @@ export class MetadataMachine implements StateMachine {
       const action = actor === null ? null : command.audit?.(fields, this.current) ?? null;
       const result = action === null
         ? apply()
-        : audited(this.current, action, actorCodec.decode(actor, "actor", level), timeMs, apply);
+        : audited(this.current, action, actorCodec.decode(actor, "actor", level), context, apply);
       if (command === movePartition) notify(this.moveListeners);
       return encodeSuccess(command.answer.encode(result));
     });
@@ -346,12 +345,12 @@ function audited<T>(
   state: MetadataState,
   action: string,
   { account, ...actor }: Actor,
-  timeMs: number,
+  { timeMs, level }: ApplyContext,
   run: () => T,
 ): T {
   if (account !== null) requireUnchangedAccount(state, actor.who, account);
   const recordOutcome = (outcome: string) =>
-    appendAuditEntry(state, { ...actor, timeMs, act: action, outcome });
+    appendAuditEntry(state, { ...actor, timeMs, act: action, outcome }, level);
   try {
     const result = run();
     recordOutcome("done");

@@ -12,7 +12,7 @@ import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import { historySample } from "../../protocol/cluster/history.ts";
 import { nodeNumber, restoredTopic } from "../../protocol/mod.ts";
-import { auditEntry, userRecord } from "../../protocol/users.ts";
+import { storedAuditEntry, userRecord } from "../../protocol/users.ts";
 import {
   decodeVersion1Requests,
   decodeVersion1Topics,
@@ -91,7 +91,7 @@ export const sections: readonly Section[] = [
     all: (state) => sortedValues(state.users),
     add: (state, user) => state.users.set(user.name, detachedUser(user)),
   }),
-  listSection("audit", auditEntry, {
+  listSection("audit", storedAuditEntry, {
     all: (state) => state.audit,
     add: (state, entry) => state.audit.push(entry),
   }),

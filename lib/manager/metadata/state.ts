@@ -17,7 +17,7 @@ import {
   topicSettings,
 } from "../../protocol/mod.ts";
 import { outlivesTopic, type TopicOption } from "../../protocol/topics/topic_options.ts";
-import { type AuditEntry, type UserRecord, userRecord } from "../../protocol/users.ts";
+import { type StoredAuditEntry, type UserRecord, userRecord } from "../../protocol/users.ts";
 import { LevelOneGroupState } from "./migrations/level_1_group_state.ts";
 import { RequestResults } from "./requests.ts";
 import { TopicChanges } from "./topic_changes.ts";
@@ -345,7 +345,7 @@ export class MetadataState extends LevelOneGroupState {
   readonly nodeNumbers = new Map<string, NodeNumber>();
   readonly users = new Map<string, UserRecord>();
   /** The audit log of administrative operations, oldest first. */
-  readonly audit: AuditEntry[] = [];
+  readonly audit: StoredAuditEntry[] = [];
   /** The recent samples of the cluster's state; see `history.ts`. */
   readonly history = new SampleHistory();
   /**

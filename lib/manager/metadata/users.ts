@@ -8,6 +8,7 @@ import { concatBytes, utf8 } from "../../base/encoding/bytes.ts";
 import * as t from "../../base/encoding/codec.ts";
 import { crc32c } from "../../base/encoding/crc32c.ts";
 import { fairEvictionIndex } from "../../base/collections/fair_share.ts";
+import { REPEATED_REFUSALS_LEVEL } from "../../base/levels.ts";
 import { isValidName, limits } from "../../base/limits.ts";
 import {
   addUserMethod,
@@ -18,6 +19,7 @@ import {
   isKeyGrant,
   removeUserMethod,
   setPasswordMethod,
+  type StoredAuditEntry,
   type UserRecord,
 } from "../../protocol/users.ts";
 import { change } from "./command.ts";
@@ -105,20 +107,42 @@ export const setGrant = change({
 export const recordAuditEntries = change({
   name: "audit.denied",
   fields: t.record({ acts: t.list(auditEntry) }),
-  apply(state, { acts: actions }, { timeMs }) {
-    for (const action of actions) appendAuditEntry(state, { ...action, timeMs });
+  apply(state, { acts: actions }, { timeMs, level }) {
+    for (const action of actions) appendAuditEntry(state, { ...action, timeMs }, level);
   },
 });
 
 /**
  * Adds an entry to the audit log. If the log is full, the oldest entry of the caller with the most
- * entries is dropped, so that one user cannot reduce those of another below an equal share.
+ * entries is dropped, so that one user cannot reduce those of another below an equal share. A refusal
+ * replaces an equal one from the same machine, or a program that retries would fill its share.
  */
-export function appendAuditEntry({ audit }: Pick<MetadataState, "audit">, entry: AuditEntry): void {
-  audit.push({ ...entry, act: truncateAuditText(entry.act) });
+export function appendAuditEntry(
+  { audit }: Pick<MetadataState, "audit">,
+  entry: AuditEntry,
+  level: number = FIRST_LEVEL,
+): void {
+  const act = truncateAuditText(entry.act);
+  const earlier = entry.outcome === "done" || level < REPEATED_REFUSALS_LEVEL
+    ? -1
+    : audit.findLastIndex((other) =>
+      other.act === act && other.who === entry.who && other.outcome === entry.outcome &&
+      withoutPort(other.from) === withoutPort(entry.from)
+    );
+  const repeats = earlier < 0 ? 0 : audit.splice(earlier, 1)[0].repeats + 1;
+  audit.push({ ...entry, act, repeats });
   if (audit.length > limits.auditEntries) {
     audit.splice(fairEvictionIndex(audit.map(({ who }) => who)), 1);
   }
+}
+
+function withoutPort(address: string): string {
+  return address.replace(/:\d+$/, "");
+}
+
+/** Returns an entry in the form in which clients get it. */
+export function withRepeatsInText({ repeats, ...entry }: StoredAuditEntry): AuditEntry {
+  return repeats === 0 ? entry : { ...entry, act: `${entry.act} (${repeats + 1} times)` };
 }
 
 /** Truncates the description of an operation to the length that the audit log stores. */

@@ -2,8 +2,41 @@
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
-import { assertFails, eventually, jsonLines, processes } from "../../../tools/harness/harness.ts";
+import {
+  assertFails,
+  eventually,
+  freePort,
+  jsonLines,
+  processes,
+} from "../../../tools/harness/harness.ts";
 import { QueueCluster } from "../../../tools/harness/queue_cluster.ts";
+
+processes.test("a server without any secret neither adds a user nor starts with one", async (harness) => {
+  const [data, password] = [harness.temporaryPath("data"), harness.temporaryPath("password")];
+  Deno.writeTextFileSync(password, "a long password\n", { mode: 0o600 });
+  const address = `127.0.0.1:${await freePort()}`;
+  const words = ["server", "--data", data, "--advertise", address, "--listen"];
+  const unprotected = [...words, address.replace("127.0.0.1", "0.0.0.0"), "--insecure"];
+  const add = [
+    "user",
+    "add",
+    "root",
+    "--admin",
+    "--new-password-file",
+    password,
+    "--bootstrap",
+    address,
+  ];
+  const open = harness.start(...unprotected);
+  await open.line("stderr", /registered/);
+  assertFails(await harness.run(add), 1, "users need a token");
+  await open.terminate();
+  const local = harness.start(...words, address);
+  await local.line("stderr", /listening on/);
+  await harness.runOk(add);
+  await local.kill();
+  await harness.start(...unprotected).assertExitsWith(2, "it has users, and users need a token");
+});
 
 processes.test("permissions apply on every server and over HTTP, until they are revoked", async (harness) => {
   const cluster = await QueueCluster.started(harness, { managers: 1, http: true });

@@ -47,10 +47,8 @@ class Pods {
     this.directory = harness.temporaryDirectory();
     this.hosts = join(this.directory, "hosts");
     Deno.writeTextFileSync(this.hosts, "");
-    // Kubernetes makes a pod's secrets readable by its Unix group.
-    for (const [name, mode] of [["token", 0o640], ["own", 0o600]] as const) {
-      Deno.writeTextFileSync(join(this.directory, name), "a-secret-of-the-cluster", { mode });
-    }
+    const token = join(this.directory, "token");
+    Deno.writeTextFileSync(token, "a-secret-of-the-cluster", { mode: 0o600 });
     const words = ["-m", "-n", "sh", "-c", NETWORK, "sh", this.hosts];
     this.network = harness.startCommand(unshare!, ...words);
   }
@@ -89,7 +87,7 @@ class Pods {
 
   async client(words: readonly string[], input = ""): Promise<string> {
     const bootstrap = PODS.map((pod) => `trilog-${pod}.${SERVICE}:9001`).join(",");
-    const access = ["--bootstrap", bootstrap, "--token-file", join(this.directory, "own")];
+    const access = ["--bootstrap", bootstrap, "--token-file", join(this.directory, "token")];
     const process = this.run(this.harness.binary, ...words, ...access);
     await process.write(input);
     await process.endInput();

@@ -13,6 +13,7 @@ import {
   setGrant,
   setPassword,
   usersVersion,
+  withRepeatsInText,
 } from "../../../lib/manager/metadata/users.ts";
 import type { AuditEntry, Grant } from "../../../lib/protocol/users.ts";
 import { clusterOf, verifiersOf } from "./fixture.ts";
@@ -116,7 +117,14 @@ Deno.test("an administrative operation and its audit entry are one command", () 
     from: "10.0.0.7:5555",
     act: "create topic logs, partitions: 1",
     outcome: "not_enough_brokers",
+    repeats: 0,
   }]);
+  for (let at = 0; at < 2 * limits.auditEntries; at += 1) {
+    assertThrows(() => run(`again${at}`, "logs"), TrilogError);
+  }
+  assertEquals(machine.state.audit.map(withRepeatsInText).map(({ act }) => act), [
+    "create topic logs, partitions: 1 (2001 times)",
+  ]);
   for (let at = 0; at < limits.auditEntries + 5; at += 1) {
     assertThrows(() => run(`x${at}`, `t${at}`), TrilogError);
   }
