@@ -114,6 +114,21 @@ Deno.test("a reload that would cut the server off is refused, and changes nothin
   }
 });
 
+Deno.test("a reload judges wildcards as clients do", async () => {
+  const flags = {
+    tlsCert: join(root, "w.pem"),
+    tlsKey: join(root, "w.key"),
+    tlsCa: join(root, "w.ca"),
+  };
+  await install(flags, { host: "a.queue.test" });
+  const tls = ServerTls.from({ ...flags, advertise: "a.queue.test:1" })!;
+  const reload = (host: string) => install(flags, { host }).then(() => tls.reload());
+  await reload("*.queue.test");
+  for (const host of ["b.queue.test", "*.other.test", "*.a.queue.test"]) {
+    await assertRejects(() => reload(host), TrilogError, "it does not name the host a.queue.test");
+  }
+});
+
 Deno.test("the metrics give the expiry of the certificate, and of its own CA only", async () => {
   const { tls, reload } = await server({ days: 3 });
   const daysLeft = (name: string) =>

@@ -1,11 +1,10 @@
 /** This module reads the dates and issuers of certificates, and tries a certificate before its use. */
 
 import { X509Certificate } from "node:crypto";
-import { isIP } from "node:net";
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { certificateBlocksIn } from "../../base/text/pem_blocks.ts";
 import { type Certificate, TlsSockets } from "../../consensus/net/tls/tls.ts";
-import { rejectionOf } from "../../base/tls_rejection.ts";
+import { type Rejection, rejectionOf } from "../../base/tls_rejection.ts";
 
 /** The times at which clients stop accepting a server's certificate. */
 export interface Expiry {
@@ -47,32 +46,25 @@ export function isMarkedAsAuthority({ cert }: Certificate): boolean {
   return certificatesIn([cert]).at(0)?.ca === true;
 }
 
-export function namesHost({ cert }: Certificate, host: string): boolean {
-  const [own] = certificatesIn([cert]);
-  const name = isIP(host) === 0 ? own.checkHost(host, { subject: "never" }) : own.checkIP(host);
-  return name !== undefined;
-}
-
 /**
- * Returns why a client that trusts `authorities` would reject a certificate whatever its host names,
- * or null if it would not. A handshake on loopback asks the same verifier that other servers use.
+ * Returns why a client that trusts `authorities` and dials `address` would reject a certificate, or
+ * null if it would not. A handshake on loopback asks the same verifier that other servers use.
  */
-export async function trustProblemOf(
+export async function verifyCertificate(
   certificate: Certificate,
   authorities: readonly string[],
-): Promise<string | null> {
+  address?: string,
+): Promise<Rejection | null> {
   const sockets = new TlsSockets({ certificateAuthorities: authorities, certificate });
   const listener = sockets.listen("127.0.0.1:0");
   const accepted = listener.accept().then(async (socket) => {
     await socket.read(new Uint8Array(1)).finally(() => socket.close());
   }).catch(ignoreBecause("the connecting side reports it"));
   try {
-    (await sockets.connect(listener.address)).close();
+    (await sockets.connect(listener.address, undefined, address)).close();
     return null;
   } catch (thrown) {
-    const rejection = rejectionOf(thrown);
-    // The verifier checks the name last.
-    return rejection?.kind === "name" ? null : rejection?.reason ?? null;
+    return rejectionOf(thrown);
   } finally {
     listener.close();
     await accepted;

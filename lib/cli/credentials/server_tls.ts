@@ -12,8 +12,7 @@ import {
   type Expiry,
   expiryOf,
   isMarkedAsAuthority,
-  namesHost,
-  trustProblemOf,
+  verifyCertificate,
 } from "./certificates.ts";
 import { refuseReadable } from "./secrets.ts";
 import { authoritiesOf, readPem, type TlsFlags } from "./tls_files.ts";
@@ -31,11 +30,12 @@ export class ServerTls {
   /** The sockets of `--allow-plaintext`, or null without that flag. */
   readonly mixed: MixedSockets | null;
   expiry: Expiry;
+  private authorities: readonly string[];
   private readonly renewalListeners: ((certificate: Certificate) => void | Promise<void>)[] = [];
   private lastReload: Promise<unknown> = Promise.resolve();
 
   private constructor(private readonly flags: ServerTlsFlags, public certificate: Certificate) {
-    const certificateAuthorities = authoritiesOf(flags);
+    const certificateAuthorities = this.authorities = authoritiesOf(flags);
     this.secure = new TlsSockets({ certificateAuthorities, certificate });
     this.mixed = flags.allowPlaintext ? new MixedSockets(this.secure, certificate) : null;
     this.expiry = expiryOf(certificate, certificateAuthorities);
@@ -77,7 +77,7 @@ export class ServerTls {
   private async loadFiles(): Promise<void> {
     const [certificate, authorities] = [readCertificate(this.flags), authoritiesOf(this.flags)];
     const problem = dateProblemOf(certificate, systemClock.wallMs()) ??
-      this.nameProblemOf(certificate) ?? await trustProblemOf(certificate, authorities);
+      await this.trustProblemOf(certificate, authorities);
     if (problem !== null) {
       const advice = "The server keeps its current certificate and CAs";
       throw new TrilogError("usage", `Cannot use ${this.flags.tlsCert}: ${problem}. ${advice}`);
@@ -87,17 +87,24 @@ export class ServerTls {
     if (certificate.cert !== this.certificate.cert) await this.secure.renew(certificate);
     this.mixed?.renew(certificate);
     this.certificate = certificate;
+    this.authorities = authorities;
     this.expiry = expiryOf(certificate, authorities);
     for (const use of this.renewalListeners) await use(certificate);
   }
 
   /** The host is required only if the current certificate has it, since others may use another name. */
-  private nameProblemOf(certificate: Certificate): string | null {
+  private async trustProblemOf(
+    certificate: Certificate,
+    authorities: readonly string[],
+  ): Promise<string | null> {
     const { listen, advertise = listen } = this.flags;
+    const rejection = await verifyCertificate(certificate, authorities, advertise);
+    // The verifier checks the name last.
+    if (rejection?.kind !== "name") return rejection?.reason ?? null;
     if (advertise === undefined) return null;
-    const { hostname } = parseAddress(advertise);
-    const isLost = namesHost(this.certificate, hostname) && !namesHost(certificate, hostname);
-    return isLost ? `it does not name the host ${hostname}` : null;
+    const current = await verifyCertificate(this.certificate, this.authorities, advertise);
+    if (current?.kind === "name") return null;
+    return `it does not name the host ${parseAddress(advertise).hostname}`;
   }
 }
 
