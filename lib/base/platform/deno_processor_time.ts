@@ -1,5 +1,5 @@
 /**
- * This module asks the operating system how much processor time another process has used. On Unix
+ * This module asks the operating system how much processor time and memory another process uses. On Unix
  * it starts a program of the system for that, because Deno lets only a process with all permissions
  * read `/proc`.
  */
@@ -28,6 +28,15 @@ export async function usageOf(pid: number): Promise<ProcessUsage | null> {
     default:
       return usageInPs(await outputOf("/bin/ps", ["-o", "state=", "-o", "time=", "-p", `${pid}`]));
   }
+}
+
+/** Returns the resident memory of a process, or 0 if it has exited or the system cannot tell. */
+export async function residentMiBOf(pid: number): Promise<number> {
+  if (OS === "windows") return 0;
+  const kiB = OS === "linux"
+    ? /^VmRSS:\s*(\d+)/m.exec(await outputOf("/bin/cat", [`/proc/${pid}/status`]))?.[1]
+    : await outputOf("/bin/ps", ["-o", "rss=", "-p", `${pid}`]);
+  return Number(kiB ?? 0) / 1_024;
 }
 
 function usageOnWindows(pid: number): ProcessUsage | null {

@@ -4,6 +4,7 @@
  * run. This is one of the few files that may use `Deno`.
  */
 
+import { rmSync } from "node:fs";
 import { existsSync } from "@std/fs";
 import { join } from "@std/path";
 import { TrilogError } from "../../base/errors.ts";
@@ -117,7 +118,7 @@ export async function grade(
   const deno = await denoPath();
   const parts = await pageParts();
   const session = { options, selected, deno, playerSource, languages, parts, warn, meter };
-  for (const name of ["gradescope", "runs"]) makeFolder(join(options.out, name));
+  prepareResults(options.out);
   const names = options.pseudonyms ? pseudonymsFor(submissions.length) : [];
   const graded: GradedSubmission[] = [];
   for (const [at, submission] of submissions.entries()) {
@@ -172,6 +173,21 @@ function pseudonymsFor(count: number): string[] {
   const names = Array.from({ length: count }, (_, at) => `s${String(at + 1).padStart(3, "0")}`);
   const sortKeys = new Map(names.map((name) => [name, randomIdentity()]));
   return names.sort((left, right) => sortKeys.get(left)! < sortKeys.get(right)! ? -1 : 1);
+}
+
+/** An earlier grading may have given the same pseudonyms to other students, so none of it stays. */
+function prepareResults(out: string): void {
+  const folders = ["gradescope", "runs"].map((name) => join(out, name));
+  if (existsSync(join(out, "grades.csv"))) {
+    for (const path of [...folders, join(out, "names.csv")]) {
+      attempt(
+        "invalid_argument",
+        `delete ${path}`,
+        () => rmSync(path, { recursive: true, force: true }),
+      );
+    }
+  }
+  folders.forEach(makeFolder);
 }
 
 function makeFolder(path: string): void {

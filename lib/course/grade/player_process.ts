@@ -23,8 +23,13 @@ import {
   unfinishedScenario,
   ungradedScenario,
 } from "./results.ts";
+import { resolvesWithin } from "../../base/async/retry.ts";
 import { awaitedLater } from "../../base/async/awaited_later.ts";
-import { type ProcessUsage, usageOf } from "../../base/platform/deno_processor_time.ts";
+import {
+  type ProcessUsage,
+  residentMiBOf,
+  usageOf,
+} from "../../base/platform/deno_processor_time.ts";
 import { type Expiry, STARVATION_FACTOR, Watchdog } from "./watchdog.ts";
 
 /** The means by which the time of a player is measured. */
@@ -60,6 +65,10 @@ type Files = Pick<PlayRequest, "raft" | "keyValue">;
 type Scenarios = PlayRequest["scenarios"];
 
 const MAX_HEAP_MIB = 1_024;
+/** The limit of the heap does not cover typed arrays, so a TypeScript player has one as a whole. */
+const MAX_RESIDENT_MIB = 2 * MAX_HEAP_MIB;
+const MEMORY_CHECK_MS = 250;
+const OUT_OF_MEMORY = `out of memory: the submission used more than ${MAX_RESIDENT_MIB} MiB`;
 /** The memory of each Go server, in pages of 64 KiB. The limit of the heap does not cover it. */
 const MAX_WASM_PAGES = 4_096;
 /** The maximum length of the error message that is reported for a process that exits on its own. */
@@ -162,6 +171,8 @@ async function runPlayer(
     },
   });
   watchdog.restart(0);
+  const exceededMemory = languageOf(files.raft ?? "") === "typescript" &&
+    awaitedLater(limitMemory(process));
   const errors = awaitedLater(readTail(process.stderr, MAX_STDERR_CHARACTERS));
   const folder = join(options.directory, "submission");
   const showsOutput = onOutput !== null;
@@ -186,10 +197,22 @@ async function runPlayer(
   spent.processorMs += watchdog.usedMs;
   kill(process);
   const [{ code }, errorText] = await Promise.all([process.status, errors]);
-  const reason = progress.expiry === null
+  const reason = await exceededMemory
+    ? OUT_OF_MEMORY
+    : progress.expiry === null
     ? errorSummary(errorText) || `the submission ended the process with status ${code}`
     : expiryMessage(progress.expiry, options, progress.slowness);
   return { ...progress, reason };
+}
+
+/** Kills a player that takes too much memory. Resolves with whether it did, once the player has ended. */
+async function limitMemory(process: Deno.ChildProcess): Promise<boolean> {
+  while (!await resolvesWithin(systemClock, MEMORY_CHECK_MS, process.status)) {
+    if (await residentMiBOf(process.pid) <= MAX_RESIDENT_MIB) continue;
+    kill(process);
+    return true;
+  }
+  return false;
 }
 
 /** Python sleeps while its simulator waits for a processor, so it is blocked only if both are. */

@@ -10,6 +10,7 @@ import {
   assertRejects,
   assertStringIncludes,
 } from "@std/assert";
+import { existsSync } from "@std/fs";
 import { basename, join } from "@std/path";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { grade, type GradeOptions, handOut } from "../../../lib/course/grade/grading.ts";
@@ -139,6 +140,33 @@ Deno.test("a submission has a total time limit, and one that is too large does n
     ["the submission exceeded its time limit of 1s (--total)"],
     ["the submission has more than 1000 modules, or more than 16 MiB of modules"],
   ]);
+});
+
+Deno.test("typed arrays count towards a submission's memory", {
+  ignore: Deno.build.os === "windows",
+}, async () => {
+  const folder = temporaryDirectory();
+  const program =
+    "const kept = Array.from({ length: 17 }, () => new Uint8Array(2 ** 27).fill(1));" +
+    "export function make() { while (kept.length > 0); }";
+  await Deno.writeTextFile(join(folder, "greedy.ts"), program);
+  const [{ marks }] = await gradeIn(folder, join(folder, "grades"), { only: ["initial election"] });
+  assertEquals(marks[0].message, "out of memory: the submission used more than 2048 MiB");
+});
+
+Deno.test("a new grading leaves nothing of the last one, but deletes nothing in another folder", async () => {
+  const folder = temporaryDirectory();
+  await Deno.writeTextFile(join(folder, "ann.ts"), SUBMISSIONS.nothing[0]);
+  const out = temporaryDirectory();
+  const old = ["runs/s002.html", "gradescope/s002.json", "names.csv"].map((name) =>
+    join(out, name)
+  );
+  for (const name of ["runs", "gradescope"]) Deno.mkdirSync(join(out, name));
+  for (const path of old) Deno.writeTextFileSync(path, "");
+  for (const isKept of [true, false]) {
+    await gradeIn(folder, out, { only: ["initial election"] });
+    assertEquals(old.map((path) => existsSync(path)), [isKept, isKept, isKept]);
+  }
 });
 
 Deno.test("a submission with an infinite loop is killed and graded", async () => {
