@@ -13,7 +13,7 @@ import {
   changeManagersMethod,
   MANAGER_LIST_PROPAGATION_MS,
 } from "../../manager/change_managers.ts";
-import { metadataMethod } from "../../protocol/mod.ts";
+import { clusterStatusMethod, metadataMethod } from "../../protocol/mod.ts";
 import type { Invocation, OutputContext, RequiredArgs } from "../../terminal/command.ts";
 import { type Member, readMembers } from "../../terminal/flags.ts";
 import { waitUntilDone } from "../../terminal/progress.ts";
@@ -48,9 +48,12 @@ export const runReplaceManager = membershipCommand<RequiredArgs<"old" | "manager
       const message = `Cannot replace manager ${args.old}: the new manager needs a different name`;
       throw new TrilogError("invalid_membership", message);
     }
-    if (!await changes.add(newManager, args.old)) return;
+    const needsVote = await changes.roleOf(args.old) === "voter";
+    if (!await changes.add(newManager, args.old, needsVote)) return;
     if (!await changes.isRemoved(args.old)) await sleep(systemClock, MANAGER_LIST_PROPAGATION_MS);
-    if (await changes.remove(args.old)) await changes.report(`${newManager.name} votes`);
+    if (!await changes.remove(args.old)) return;
+    const votes = await changes.roleOf(newManager.name) === "voter";
+    await changes.report(`${newManager.name} ${votes ? "votes" : "is a learner"}`);
   },
 );
 
@@ -82,13 +85,14 @@ export class ManagerChanges {
     private readonly output: OutputContext,
   ) {}
 
-  /** Adds a manager and waits until it is a voter. */
-  add({ name, address }: Member, replaces: string | null): Promise<boolean> {
+  /** Adds a manager, and waits until it is a voter or, without `needsVote`, a learner. */
+  add({ name, address }: Member, replaces: string | null, needsVote = true): Promise<boolean> {
     const action = replaces === null ? "add" : "replace";
     const addition = { requestId: newRequestId(), action, name, address, replaces } as const;
     return waitUntilDone(this.output, async () => {
       const state = await this.change(addition);
-      return { text: stateText(name, address, state), done: state === "voter" };
+      const done = state === "voter" || (state === "learner" && !needsVote);
+      return { text: stateText(name, address, state), done };
     });
   }
 
@@ -108,6 +112,13 @@ export class ManagerChanges {
       const done = await this.isRemoved(name) || await this.removeOld(removal);
       return { text: `${name} is being removed`, done };
     });
+  }
+
+  /** Returns null if there is no such manager. */
+  async roleOf(name: string): Promise<"voter" | "learner" | null> {
+    const status = await this.callManager(clusterStatusMethod, { consistency: "linearizable" });
+    const role = status.managers.find(({ id }) => id === name)?.role;
+    return role === undefined ? null : role === "learner" ? role : "voter";
   }
 
   async isRemoved(name: string): Promise<boolean> {

@@ -307,7 +307,7 @@ function planReplacement(
   view: MemberView,
 ): Step {
   const { name, address, replaces } = command;
-  const { nodes } = view.status.membership;
+  const { nodes, voters } = view.status.membership;
   const [existingIds, replacedIds] = [name, replaces].map((candidate) =>
     identitiesOf({ nodes }, candidate)
   );
@@ -318,7 +318,9 @@ function planReplacement(
     const joined = existingIds.find((id) => !record.replaced.includes(id));
     if (isRetry && joined === undefined) return invite(record, view);
     if (isRetry && joined !== undefined) {
-      const isPending = name !== replaces && replacedIds.length > 0 && existingIds.length === 1;
+      // The new member takes the role of the old one, so a learner's successor gets no vote.
+      const isPending = name !== replaces && existingIds.length === 1 &&
+        replacedIds.some((id) => voters.includes(id));
       return isPending ? promote(joined, replaces, view) : stateOf(joined, view);
     }
   }

@@ -261,6 +261,10 @@ Deno.test("a learner that replaces a member votes only when it is alive and has 
   }
 });
 
+Deno.test("the successor of a learner gets no vote", () => {
+  assertEquals(replacement("a b e + c d", true), "learner");
+});
+
 Deno.test("adding a server that will stay a learner is refused, instead of waiting for ever", () => {
   const addition = (members: string, setting: Setting) => {
     const command = { action: "add", name: "d", address: "d", replaces: null } as const;
