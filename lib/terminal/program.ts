@@ -52,8 +52,9 @@ const NO_RESPONSE_CODES: ReadonlySet<ErrorCode> = new Set([
   "not_leader",
 ]);
 
-const REPLACED_BYTES = "an argument is used with the character U+FFFD, which replaces bytes that " +
-  "are not UTF-8. To keep such bytes, pass them in a file or on standard input";
+const REPLACED_BYTES =
+  "an argument is not UTF-8, or contains the character U+FFFD, which replaces " +
+  "such bytes. Pass the data in a file, as with --value-file, or on standard input";
 
 /** Returns the exit status for an error. */
 export function exitStatusOf(error: TrilogError): number {
@@ -128,9 +129,9 @@ async function dispatch(
       `# is passed on as an argument. If it was meant as a comment, ${COMMENT_ADVICE}`;
     printError(options.terminal, `warning: ${warning}`);
   }
-  // The runtime puts this character in the place of invalid bytes, but a user may also have meant it.
+  // The runtime has already put this character in the place of invalid bytes.
   if (words.some((word) => word.includes("\uFFFD"))) {
-    printError(options.terminal, `warning: ${REPLACED_BYTES}`);
+    throw usageError(`Cannot run ${path.join(" ")}: ${REPLACED_BYTES}`);
   }
   if (command.run === undefined) throw usageError(`Cannot run ${path.join(" ")}: see --help`);
   options.keepOnlyPermissions?.(command.permissions ?? []);

@@ -74,6 +74,12 @@ Deno.test("a comment among the words of a user's command gets a warning", async 
   assertEquals((await run(["try", "--", "grep", "#"], { commands })).stderr, "");
 });
 
+Deno.test("an argument whose bytes the runtime has replaced is refused", async () => {
+  const { status, stdout, stderr } = await run(["greet", "ann\uFFFD"]);
+  assertEquals([status, stdout], [2, ""]);
+  assertStringIncludes(stderr, "an argument is not UTF-8");
+});
+
 Deno.test("an unknown command is wrong usage with a suggestion", async () => {
   assertEquals(await run(["gret", "ann"]), {
     status: 2,

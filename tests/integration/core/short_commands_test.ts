@@ -43,10 +43,11 @@ processes.test("kv stores the bytes of a file or of standard input", async (harn
   );
 });
 
-onUnix.test("an argument that is not UTF-8 causes a warning", async (harness) => {
+onUnix.test("an argument that is not UTF-8 is refused", async (harness) => {
   const kv = [...harness.launcher, "kv", "--bootstrap", await startServer(harness)];
   const set = (escapes: string) =>
     harness.runWith("sh", ["-c", `"$@" set word "$(printf '${escapes}')"`, "-", ...kv]);
   assertEquals((await set("caf\\303\\251")).stderr, "");
-  assertStringIncludes((await set("caf\\351")).stderr, "bytes that are not UTF-8");
+  assertStringIncludes((await set("caf\\351")).stderr, "an argument is not UTF-8");
+  assertEquals((await harness.runOk([...kv.slice(-3), "get", "word"])).trim(), "café");
 });

@@ -142,7 +142,9 @@ for (const [how, source] of sweepCases(SOURCES, ([, source]) => source === archi
     Deno.writeTextFileSync(join(project, "package.json"), '{"private":true,"type":"module"}');
     Deno.writeTextFileSync(join(project, "main.js"), PROGRAM);
     const quiet = ["--no-audit", "--no-fund", "--prefer-offline"];
-    const tools = source === archive ? [...TYPE_CHECK_PACKAGES, OLDEST_COMPILER] : [];
+    const tools = source === archive
+      ? [...TYPE_CHECK_PACKAGES, OLDEST_COMPILER]
+      : ["--allow-git=root"];
     await runOk(harness, project, npm!, "install", ...quiet, await source(harness), ...tools);
     const version = await runOk(harness, project, npm!, "exec", "trilog", "--", "--version");
     assertMatch(version, /^trilog /);
