@@ -13,8 +13,7 @@ export const command = defineCommand({
     '"encoding":"base64". At a terminal, control characters are shown as escapes.\n' +
     "\n" +
     "--until goes by the timestamps of producers, which may be out of order. It skips\n" +
-    "messages outside the period, and leaves a partition after 10,000 later ones in a\n" +
-    "row.\n" +
+    "messages outside the period, and reads each partition to its end.\n" +
     "\n" +
     "With --group, it joins a consumer group and shares the partitions with the other\n" +
     "members. It resumes from the group's committed offsets, and commits the messages\n" +

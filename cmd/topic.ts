@@ -8,6 +8,7 @@ import {
   alterTopic,
   createFlags,
   createTopic,
+  deleteFlags,
   deleteTopic,
   describeTopic,
   listTopics,
@@ -64,12 +65,13 @@ const alter = managersCommand({
 
 const remove = managersCommand({
   name: "delete",
-  summary: "delete a topic and its messages, and report the unfinished jobs among them",
+  summary: "delete a topic and its messages, unless it has unfinished jobs",
   details: "If the topic is a queue's, its history is deleted too, provided that the topics of\n" +
     "the history have their default names. The queue's settings remain, and its jobs\n" +
     "send no clean-up messages or outcomes, so that a backup can bring them back. To\n" +
     "delete a queue for good, use `trilog job delete-queue`.",
-  examples: ["trilog topic delete logs", "trilog topic delete logs --json"],
+  examples: ["trilog topic delete logs", "trilog topic delete mail --accept-loss"],
+  flags: deleteFlags,
   positionals: topicName,
   run: deleteTopic,
 });

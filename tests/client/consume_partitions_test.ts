@@ -13,7 +13,6 @@ import { PartitionReader } from "../../lib/client/consumer/partition_reader.ts";
 import { PartitionReads } from "../../lib/client/consumer/partition_reads.ts";
 import { FakeTerminal } from "../terminal/fake_terminal.ts";
 import { FakeProcess, second, type World, worldWith } from "./consumer_world.ts";
-import { LOOK_AHEAD_MESSAGES } from "../../lib/cli/consume/time_window.ts";
 
 function queueOf(world: World): ReadingClient {
   const access = world.access(new FakeProcess(world.clock));
@@ -230,9 +229,9 @@ Deno.test("a loss before the first message is reported, and so is a failed looku
   assertEquals(losses, [[0, 1_000]]);
 });
 
-Deno.test("--until passes over wrong clocks, and does not read the rest of the log", async () => {
+Deno.test("--until finds a message of the period behind any number of later ones", async () => {
   await using world = await worldWith(1);
-  const fetches = [[9_999, 99, 100], [200, 199], Array(LOOK_AHEAD_MESSAGES).fill(200), [300]];
+  const fetches = [[9_999, 99, 100], [200, 199], Array(20_000).fill(200), [300, 150]];
   const recordAt = (timestampMs: number) => (
     {
       offset: reader.offset++,
@@ -243,8 +242,11 @@ Deno.test("--until passes over wrong clocks, and does not read the rest of the l
     }
   );
   const reader = { offset: 0, next: () => ({ records: fetches.shift().map(recordAt) }) };
-  const offset = (_topic, _partition, at) => Promise.resolve(at === "latest" ? 1e6 : 0);
+  const offset = (_topic, _partition, at) => Promise.resolve(at === "latest" ? 20_007 : 0);
   const run = new Run(world, { position: { kind: "time", timeMs: 100 }, untilMs: 200 });
-  assertEquals(await run.start(undefined, { offset, reader: () => reader }).end(), ["100", "199"]);
-  assertEquals(fetches, [[300]]);
+  assertEquals(await run.start(undefined, { offset, reader: () => reader }).end(), [
+    "100",
+    "199",
+    "150",
+  ]);
 });

@@ -14,7 +14,6 @@ import { type LogPosition, moveWithin } from "../../client/consumer/group_offset
 import type { PartitionReader } from "../../client/consumer/partition_reader.ts";
 import type { LostRange } from "../../protocol/mod.ts";
 import type { MessagePrinter } from "./message_printer.ts";
-import { TimeWindow } from "./time_window.ts";
 
 /** The client methods that this module uses. Tests supply a fake. */
 export type ReadingClient = Pick<Client, "offset" | "reader" | "partitionRequest">;
@@ -146,11 +145,13 @@ async function consumePartition(
   if (position.kind === "earliest" && from > 0) await reportLossesBefore(partition, from, options);
   const minOffset = position.kind === "offset" ? position.offset : 0;
   const fromMs = position.kind === "time" ? position.timeMs : -Infinity;
-  const timeWindow = untilMs === undefined ? null : new TimeWindow(fromMs, untilMs);
+  // Producers set the timestamps, so a message of the period may follow any number of later ones.
+  const isInPeriod = ({ timestampMs }: BatchRecord) =>
+    untilMs === undefined || (timestampMs >= fromMs && timestampMs < untilMs);
   for await (const records of recordsBetween(client, partition, from, end, options)) {
-    const reached = records.filter(({ offset }) => offset >= minOffset);
-    await printer.print(partition, timeWindow?.select(reached) ?? reached);
-    if (printer.isFull || timeWindow?.isOver) return;
+    const selected = records.filter((record) => record.offset >= minOffset && isInPeriod(record));
+    await printer.print(partition, selected);
+    if (printer.isFull) return;
   }
 }
 

@@ -25,7 +25,6 @@ import {
   type TopicSettings,
   UNTIL_DONE,
 } from "../../protocol/mod.ts";
-import type { Caller } from "../../consensus/net/rpc_client.ts";
 import { Client } from "../../client/client.ts";
 import { optionsOfNewTopic, retentionOfNewTopic } from "../../client/topic_admin.ts";
 import { changeTopic, type TopicChange } from "../../client/topic_changes.ts";
@@ -52,6 +51,7 @@ import {
   readCurrentStatus,
   requestTopicCreation,
 } from "../shared/managers_client.ts";
+import { clientAccess } from "../credentials/caller.ts";
 import { withClient } from "../shared/queue_client.ts";
 import { missingTopicReason } from "../../client/connection/missing_topics.ts";
 import { deleteHistory, historyOfQueue } from "./queue_history.ts";
@@ -173,7 +173,7 @@ export const alterFlags = {
     max: limits.topicPartitions,
     help:
       "new number of partitions, which can only be increased; a queue or an event must have no " +
-      "unfinished jobs",
+      "unfinished jobs, and the topic must not be compacted",
   },
   retentionBytes: {
     type: "size",
@@ -227,6 +227,7 @@ export async function alterTopic(
       `Cannot alter topic ${name}: give at least one setting to change; see --help`,
     );
   }
+  if (partitions !== null) await refuseMovedKeys(callManager, name, partitions);
   const warning = partitions === null ? null : await jobIdWarning(flags, name, partitions);
   const change = { name, partitions, retentionBytes, retentionMs, options };
   const send = (one: TopicChange) => changeTopic(callManager, newRequestId, one);
@@ -241,19 +242,41 @@ export async function alterTopic(
   await printResult(output, topicObject(topic), [summary, ...limitLines(stored)]);
 }
 
+/** A key that moves to a new partition would keep its old value in the old one, even if deleted. */
+async function refuseMovedKeys(callManager: ManagerCall, name: string, partitions: number) {
+  if (compactionOf(await readOptions(callManager, name)) === null) return;
+  if (partitions <= (await readTopic(callManager, "alter", name)).partitions.length) return;
+  const reason = "it is compacted, so keys that move to a new partition would keep their old " +
+    "values for ever. Copy its messages to a new topic with more partitions";
+  throw new TrilogError("invalid_argument", `Cannot add partitions to topic ${name}: ${reason}`);
+}
+
 const HINT_TIMEOUT_MS = 1_000;
+/** A queue is not deleted unless its jobs were counted, so a busy cluster gets more time. */
+const QUEUE_COUNT_TIMEOUT_MS = 10_000;
+
+export const deleteFlags = {
+  acceptLoss: { type: "boolean", help: "delete the topic even if it has unfinished jobs" },
+} as const;
 
 export async function deleteTopic(
-  { flags, args: { name }, ...output }: Invocation<QueueFlags, RequiredArgs<"name">>,
+  { flags, args: { name }, ...output }: Invocation<
+    FlagValues<typeof deleteFlags> & QueueFlags,
+    RequiredArgs<"name">
+  >,
   callManager: ManagerCall,
-  caller: Caller,
 ): Promise<void> {
+  const mustCount = !flags.acceptLoss && isUntilDone(await readOptions(callManager, name));
   // This client does not connect first, so only the count's own time limit applies.
-  const client = Client.unconnected({ bootstrap: flags.bootstrap, caller });
+  const client = Client.unconnected({ bootstrap: flags.bootstrap, ...clientAccess(flags) });
   const [count, history] = await Promise.all([
-    countUnfinishedJobs(client, [name]),
+    countUnfinishedJobs(client, [name], mustCount ? QUEUE_COUNT_TIMEOUT_MS : undefined),
     historyOfQueue(client, name),
   ]).finally(() => client.close());
+  if ("failure" in count ? mustCount : count.unfinished > 0 && !flags.acceptLoss) {
+    const reason = `that would destroy ${jobCountText(count)}. To accept that, add --accept-loss`;
+    throw new TrilogError("invalid_argument", `Cannot delete topic ${name}: ${reason}`);
+  }
   await callManager(deleteTopicMethod, { requestId: newRequestId(), name });
   await printResult(output, { topic: name }, `deleted topic ${name}`);
   const warn = (warning: string) =>

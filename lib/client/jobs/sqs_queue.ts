@@ -181,14 +181,18 @@ export class SqsQueue {
     return this.withTopic((fields) => this.call(countMessagesMethod, fields));
   }
 
-  /** Deletes all messages that were sent before the call, and frees their deduplication ids. */
-  async purge(): Promise<void> {
+  /**
+   * Deletes all messages that were sent before the call. It frees their deduplication ids, unless
+   * `keepsIds` says that the jobs of other workers have them too.
+   */
+  async purge({ keepsIds = false } = {}): Promise<void> {
     const { client, settings: { name: topic } } = this;
     await this.withTopic(async (fields, { partitions }) => {
       const endOffsets = await Promise.all(
         partitions.map(({ partition }) => client.offset(topic, partition, "latest")),
       );
       await this.call(purgeQueueMethod, { ...fields, endOffsets });
+      if (keepsIds) return;
       // The ids are freed last, or a purge that fails would admit duplicates of the messages that
       // remain. A send that is dropped in between counts as one from before the purge.
       await Promise.all(

@@ -2,6 +2,7 @@
 
 import { type Clock, withWallTime } from "../../base/time/clock.ts";
 import type { Logger } from "../../base/logging/logger.ts";
+import { compactionOf } from "../../protocol/topics/compaction.ts";
 import { backdatedCommands } from "../../consensus/multiraft/time/backdated_entries.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
 import type { Access } from "../../protocol/access/access.ts";
@@ -219,6 +220,10 @@ export class Leaderships {
       observeRounds: this.options.observeRounds,
       barrier: () => replica.mayReadLocally ? Promise.resolve() : replica.readBarrier(),
       valueRoomBytes: () => roomForResults(coordinatorPartition),
+      isCompacted: async ({ topic, raftGroupId }) => {
+        const { byName } = await this.options.topics.including(topic, raftGroupId);
+        return compactionOf(byName.get(topic)?.options ?? []) !== null;
+      },
       backdatedCommands: (step) => backdatedCommands(replica, step),
       propose: async (command) => {
         const { id, response } = await replica.propose(command);

@@ -4,7 +4,7 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import type { TopicOption } from "./topic_options.ts";
+import { isUntilDone, type TopicOption } from "./topic_options.ts";
 
 export const compactionSettings = t.record({
   /**
@@ -38,12 +38,27 @@ export const compactionDefaults = {
   "segment.ms": "604800000",
 } as const;
 
-/** Returns the compaction settings, or null if the topic is not compacted. */
+function asksForCompaction(options: readonly TopicOption[]): boolean {
+  const policies = options.findLast(({ name }) => name === "cleanup.policy")?.value.split(",");
+  return policies?.some((policy) => policy.trim() === "compact") ?? false;
+}
+
+/** Why no topic may be both compacted and `--until-done`, and no work group may read a compacted one. */
+export const COMPACTION_DELETES_JOBS: string =
+  "compaction would delete unfinished jobs. To run only the last job of each key, use debouncing";
+
+/** Whether options ask both for compaction and for keeping every message until it is done. */
+export function compactsJobs(options: readonly TopicOption[]): boolean {
+  return asksForCompaction(options) && isUntilDone(options);
+}
+
+/**
+ * Returns the compaction settings, or null if the topic is not compacted. A stored topic may also be
+ * `--until-done`, which then takes precedence.
+ */
 export function compactionOf(options: readonly TopicOption[]): CompactionSettings | null {
+  if (!asksForCompaction(options) || isUntilDone(options)) return null;
   const valuesByName = new Map(options.map(({ name, value }) => [name, value]));
-  const policies = valuesByName.get("cleanup.policy")?.split(",").map((policy) => policy.trim()) ??
-    [];
-  if (!policies.includes("compact")) return null;
   const numberOf = (name: keyof typeof compactionDefaults) =>
     Math.min(Number(valuesByName.get(name) ?? compactionDefaults[name]), Number.MAX_SAFE_INTEGER);
   return {

@@ -122,6 +122,7 @@ export class WorkWorld extends VirtualTime {
           : Promise.resolve(),
       logTimeMs,
       backdatedCommands: () => [],
+      isCompacted: () => Promise.resolve(false),
       time: new ClusterTime({ wallMs: logTimeMs, monotonicMs: logTimeMs }),
       scanBudget: new ScanBudget(clock),
       valueHolds: new ValueHolds(),

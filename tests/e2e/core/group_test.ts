@@ -129,7 +129,11 @@ test("a queue is deleted whole, or its topic with its history, but never its gro
   const refused = await cluster.run(["group", "delete", topic]);
   assertFails(refused, 1, "invalid_argument");
   assertStringIncludes(refused.stderr, `trilog job delete-queue ${topic}`);
-  const { stderr } = await cluster.run(["topic", "delete", topic]);
+  await harness.runOk(["produce", topic, "--bootstrap", cluster.bootstrap], "job\n");
+  const kept = await cluster.run(["topic", "delete", topic]);
+  assertFails(kept, 1, "invalid_argument");
+  assertStringIncludes(kept.stderr, "destroy 1 unfinished job. To accept that, add --accept-loss");
+  const { stderr } = await cluster.run(["topic", "delete", topic, "--accept-loss"]);
   assertStringIncludes(stderr, "also deleted its history");
   assertEquals((await topics()).includes(`${topic}.history`), false);
   await createQueue();
@@ -263,4 +267,12 @@ test("if the leading manager dies during a rebalance, the next leader completes 
   const tally = new Tally(members);
   assertEquals([tally.distinct, tally.duplicates], [900, []]);
   for (const member of members) assertEquals(outOfOrder(member), []);
+});
+
+test("the command adds no partitions to a compacted topic", async ({ cluster, topic }) => {
+  await cluster.runOk(["topic", "create", topic, "--compact"]);
+  const refused = await cluster.run(["topic", "alter", topic, "--partitions", "2"]);
+  assertFails(refused, 1, "invalid_argument");
+  assertStringIncludes(refused.stderr, "it is compacted");
+  await cluster.runOk(["topic", "alter", topic, "--partitions", "1", "--retention-time", "1h"]);
 });

@@ -1,6 +1,6 @@
 /** These tests check Kafka's administration requests against the managers' real state machine. */
 
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertObjectMatch, assertThrows } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { administrationHandlers } from "../../../lib/gateways/kafka/admin/administration.ts";
 import { ClusterView } from "../../../lib/gateways/kafka/cluster/cluster_view.ts";
@@ -385,4 +385,11 @@ Deno.test("concurrent changes of different settings are all kept", async () => {
   await alterAtOnce({ "cleanup.policy": "compact", "retention.ms": "6000" });
   // Retention must delete nothing from a topic that is only compacted.
   assertEquals(admin.topic("a")!.settings, { retentionBytes: 0, retentionMs: 0 });
+});
+
+Deno.test("a topic that keeps messages until they are done refuses compaction", () => {
+  const base = defaultConfig({ defaultRetentionMs: 0, replicationFactor: 3 });
+  const queue = { ...base, options: new Map([["trilog.until.done", "true"]]) };
+  const compact = () => changedConfig(queue, [{ name: "cleanup.policy", value: "compact,delete" }]);
+  assertObjectMatch(assertThrows(compact, Error), { kafkaCode: kafkaError.invalidConfig });
 });

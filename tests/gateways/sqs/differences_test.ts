@@ -77,7 +77,7 @@ const DIFFERENCES: Readonly<Record<string, Difference>> = {
       }
     },
   },
-  "It deletes the topic, also for clients of other protocols.": {
+  "It deletes the topic, unless other workers read it.": {
     actions: ["DeleteQueue"],
     async check(sqs) {
       const { client } = sqs.cluster.program;

@@ -182,12 +182,16 @@ sqsTest("a new queue does not inherit the settings of a group without partitions
   assertEquals(await sqs.bodies(await sqs.create("mail")), ["m"]);
 });
 
-sqsTest("a compacted topic refuses only the message without a group", async (sqs) => {
+sqsTest("a compacted topic is no queue", async (sqs) => {
   await sqs.cluster.program.client.createTopic("prices", { partitions: 1, compact: true });
-  const message = { QueueUrl: await sqs.create("prices"), MessageBody: "m" };
-  const inputs = [message, { ...message, MessageGroupId: "tea" }];
-  const outcomes = await Promise.all(inputs.map((input) => sqs.outcome("SendMessage", input)));
-  assertEquals(outcomes, ["400 InvalidParameterValue", "200"]);
+  const message = { QueueUrl: urlOf("prices"), MessageBody: "m", MessageGroupId: "tea" };
+  const outcomes = [
+    await sqs.outcome("CreateQueue", { QueueName: "prices" }),
+    await sqs.outcome("SendMessage", message),
+    await sqs.outcome("ReceiveMessage", { QueueUrl: message.QueueUrl }),
+  ];
+  assertEquals(new Set(outcomes), new Set(["400 InvalidParameterValue"]));
+  assertEquals(await sqs.ok("ListQueues", {}), {});
 });
 
 sqsTest("a purge covers a partition that has just been added", async (sqs) => {

@@ -108,7 +108,8 @@ async function deletedQueue(week) {
   const { site, shop, operator, isEvenSeed: isRecreated } = week;
   if (!isRecreated) await site.run("trilog revoke shop admin '*'", AS_USER);
   let printed = "";
-  const deleteQueue = async () => printed = await site.run("trilog topic delete orders", AS_USER);
+  const deleteQueue = async () =>
+    printed = await site.run("trilog topic delete orders --accept-loss", AS_USER);
   const { note, releasePreorders } = await loseAfterBackup(week, deleteQueue, WITHOUT_OLD_DATA);
   const deletedAt = Date.now();
   // After the timer's next backup, `latest` is the wrong one. restic lists whole seconds.
@@ -145,7 +146,15 @@ async function restoreOnly({ shop, operator }, first: Advice, FILE: string) {
       for (const [, name] of deletion.text.matchAll(/delete (\w+)/g)) await shop.untilIdle(name);
     });
     await operator.perform(advice.says("stop its workers"), () => shop.stopWorkers());
-    await operator.run(deletion);
+    const refusal = await operator.attempt(deletion);
+    // Dead jobs may be left, which the operator has to give up.
+    if (refusal.code !== null) {
+      const flag = refusal.advice.says("--accept-loss");
+      await operator.run({
+        ...flag,
+        text: deletion.text.replaceAll("delete ", "$&--accept-loss "),
+      });
+    }
     result = await operator.attempt(restore);
     await operator.perform(advice.says("start the programs"), () => shop.deploy("good"));
     shop.open();

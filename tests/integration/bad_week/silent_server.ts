@@ -42,7 +42,10 @@ export async function silentServer({ site, machines, random, shop, operator }) {
   }
   // `explain` would report their queues, which have no worker any longer.
   for (const { queue, topic } of applications) {
-    await site.run(`trilog topic delete ${queue}; trilog topic delete ${topic}`, AS_USER);
+    await site.run(
+      `trilog topic delete ${queue} --accept-loss; trilog topic delete ${topic}`,
+      AS_USER,
+    );
   }
   await operator.untilSettled();
   return `${machine.id} is silent and returns; the longest waits: ${waits}`;

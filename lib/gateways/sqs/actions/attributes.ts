@@ -17,6 +17,7 @@ import {
 } from "./queue_attributes.ts";
 import { arnOf, isFifoName } from "./queue_names.ts";
 import { admitsSource, redrivePolicyError } from "./redrive_policies.ts";
+import { refuseSharedRetention } from "./shared_topics.ts";
 import type { StoredChanges } from "./stored_values.ts";
 
 const COUNTS = [
@@ -66,9 +67,10 @@ async function countsOf(context: ActionContext, queue: Queue): Promise<MessageCo
 }
 
 export const setQueueAttributes: Action<"SetQueueAttributes"> = async (input, context) => {
-  const changed = await changeQueue(context, input.QueueUrl, (queue, catalog) => {
+  const changed = await changeQueue(context, input.QueueUrl, async (queue, catalog) => {
     const changes = normalAttributes(input.Attributes, queue.isFifo);
     checkDeadLetterQueue(context, catalog, queue.name, changes);
+    await refuseSharedRetention(context, queue, changes);
     const LastModifiedTimestamp = timestampOf(context);
     return { ...consistentChanges(changes, queue.attributes), LastModifiedTimestamp };
   });

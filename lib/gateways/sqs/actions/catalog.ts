@@ -2,9 +2,10 @@
 
 import { isValidName } from "../../../base/limits.ts";
 import type { Topics } from "../../../client/connection/topic_directory.ts";
-import { compactionOf, type QueueSettings, sqsGroupOf } from "../../../protocol/mod.ts";
+import { compactionOf, holdsIds, type QueueSettings, sqsGroupOf } from "../../../protocol/mod.ts";
 import { redriveIn } from "../../../protocol/sqs/sqs_redrive.ts";
 import type { TopicEntry } from "../../../protocol/topics/topic_directory.ts";
+import { parameterError } from "./parameters.ts";
 import { withDefaults } from "./queue_attributes.ts";
 import { isFifoName } from "./queue_names.ts";
 import { type StoredValues, storedValuesOf } from "./stored_values.ts";
@@ -16,10 +17,17 @@ export interface Queue extends QueueSettings {
   /** Whether `CreateQueue` has been called for the topic. Only such topics are listed. */
   readonly isDeclared: boolean;
   readonly isCompacted: boolean;
+  readonly holdsIds: boolean;
   readonly partitionCount: number;
   readonly stored: StoredValues;
   /** The settable attributes, with their defaults. */
   readonly attributes: StoredValues;
+}
+
+export function refuseCompacted({ name, isCompacted }: Queue): void {
+  if (!isCompacted) return;
+  const reason = "its topic is compacted, which would delete messages that nobody has received";
+  throw parameterError(`Cannot use queue ${name}: ${reason}. Choose another name`);
 }
 
 export class Catalog {
@@ -57,6 +65,7 @@ export class Catalog {
       id,
       isDeclared: stored.CreatedTimestamp !== undefined,
       isCompacted: compactionOf(options) !== null,
+      holdsIds: holdsIds(options),
       partitionCount,
       stored,
       attributes: withDefaults({ ...stored, MessageRetentionPeriod }, isFifo),

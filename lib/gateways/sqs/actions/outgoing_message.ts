@@ -7,7 +7,7 @@ import { withJobHeaders } from "../../../client/jobs/job_message.ts";
 import { type EncodedMessage, encodeMessage } from "../../../client/producer/outgoing.ts";
 import type { ActionContext, Input } from "../action.ts";
 import { missingParameterError, SqsError } from "../errors.ts";
-import type { Queue } from "./catalog.ts";
+import { type Queue, refuseCompacted } from "./catalog.ts";
 import { sha256Of } from "./identifiers.ts";
 import {
   checkedAttributes,
@@ -93,11 +93,7 @@ export function outgoingMessageOf(
       `One or more parameters ${fault}. Reason: Message must be shorter than ${maxBytes} bytes.`,
     );
   }
-  // The partition would refuse the whole batch, which also has the messages of other requests.
-  if (queue.isCompacted && input.MessageGroupId === undefined) {
-    const reason = "its topic is compacted, so a message needs a MessageGroupId as its key";
-    throw parameterError(`Cannot send to queue ${queue.name}: ${reason}`);
-  }
+  refuseCompacted(queue);
   checkToken("MessageGroupId", input.MessageGroupId);
   checkToken("MessageDeduplicationId", input.MessageDeduplicationId);
   const timestampMs = Math.floor(clock.wallMs());

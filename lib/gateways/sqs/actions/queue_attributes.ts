@@ -68,7 +68,7 @@ export function unknownAttributeError(name: string): SqsError {
   return new SqsError("InvalidAttributeName", `Unknown Attribute ${quoted(name)}.`);
 }
 
-function invalidValueError(name: string, reason?: string): SqsError {
+export function invalidValueError(name: string, reason?: string): SqsError {
   const suffix = reason === undefined ? "" : ` Reason: ${reason}.`;
   return new SqsError("InvalidAttributeValue", `Invalid value for the parameter ${name}.${suffix}`);
 }

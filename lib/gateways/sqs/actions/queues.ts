@@ -3,17 +3,19 @@
 import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { displayText, utf8 } from "../../../base/encoding/bytes.ts";
 import { toTrilogError } from "../../../base/errors.ts";
+import { deleteWork } from "../../../client/jobs/work_group_deletion.ts";
 import { SqsQueue } from "../../../client/jobs/sqs_queue.ts";
 import {
   createConfiguredTopicMethod,
   deleteTopicMethod,
   isForeignGroupError,
+  sqsGroupOf,
   UNTIL_DONE,
 } from "../../../protocol/mod.ts";
 import type { Action, ActionContext, Input } from "../action.ts";
-import { SqsError } from "../errors.ts";
+import { noSuchQueueError, SqsError } from "../errors.ts";
 import { checkDeadLetterQueue } from "./attributes.ts";
-import type { Catalog, Queue } from "./catalog.ts";
+import { type Catalog, type Queue, refuseCompacted } from "./catalog.ts";
 import { bytesOfToken, checkRange, parameterError } from "./parameters.ts";
 import {
   authorizedName,
@@ -30,6 +32,7 @@ import {
 } from "./queue_attributes.ts";
 import { existingQueue, queuesOf, REQUEST_MS } from "./server_queues.ts";
 import { checkNewName, nameInUrl, urlOf } from "./queue_names.ts";
+import { isShared, refuseSharedRetention } from "./shared_topics.ts";
 import { optionChangesOf, type StoredChanges } from "./stored_values.ts";
 import { storedTags } from "./tags.ts";
 
@@ -48,6 +51,10 @@ export const createQueue: Action<"CreateQueue"> = async (input, context) => {
     const existing = catalog.find(name);
     if (existing?.isDeclared) return requireSame(existing, attributes);
     checkDeadLetterQueue(context, catalog, name, attributes);
+    if (existing !== undefined) {
+      refuseCompacted(existing);
+      await refuseSharedRetention(context, existing, attributes);
+    }
     const changes = consistentChanges(attributes, existing?.attributes ?? {});
     const values = { ...changes, ...Tags && { Tags }, CreatedTimestamp: timestampOf(context) };
     // Remove what remains of a deleted queue with this name. This call fails if a foreign group has
@@ -113,7 +120,11 @@ export const deleteQueue: Action<"DeleteQueue"> = async ({ QueueUrl }, context) 
   const name = authorizedName(context, "admin", nameInUrl(QueueUrl));
   const serverQueues = queuesOf(context);
   await serverQueues.change(name, async (catalog) => {
-    const messages = messagesOf(context, existingQueue(catalog, name));
+    const queue = existingQueue(catalog, name);
+    // At Amazon, a queue that `ListQueues` omits does not exist.
+    if (!queue.isDeclared) throw noSuchQueueError();
+    if (await isShared(context, queue)) return await leaveTopic(context, catalog, queue);
+    const messages = messagesOf(context, queue);
     const request = { requestId: client.newRequestId(), name };
     await managers.request(deleteTopicMethod, request, REQUEST_MS);
     // The queue is deleted even if these calls fail. Any state that remains is removed when a queue
@@ -121,6 +132,18 @@ export const deleteQueue: Action<"DeleteQueue"> = async ({ QueueUrl }, context) 
     await Promise.allSettled([messages.remove(), serverQueues.latest(), client.latestMetadata()]);
   });
 };
+
+/** Removes what SQS has added to a topic. The attributes go last, so that a retry finds the queue. */
+async function leaveTopic(context: ActionContext, catalog: Catalog, queue: Queue): Promise<void> {
+  await context.received.admitChange();
+  await deleteWork(context.client, sqsGroupOf(queue.name)).catch((thrown) => {
+    if (toTrilogError(thrown).code !== "group_not_empty") throw thrown;
+    // A receiver is waiting, and its next request would bring the group and its messages back.
+    return messagesOf(context, queue).purge({ keepsIds: true });
+  });
+  const removals = Object.fromEntries(Object.keys(queue.stored).map((name) => [name, null]));
+  await store(context, catalog, queue.name, removals);
+}
 
 export const purgeQueue: Action<"PurgeQueue"> = async ({ QueueUrl }, context) => {
   const queue = await currentQueue(context, "admin", QueueUrl);
@@ -130,7 +153,7 @@ export const purgeQueue: Action<"PurgeQueue"> = async ({ QueueUrl }, context) =>
   if ((client.partitionCount(queue.name) ?? Infinity) < queue.partitionCount) {
     await client.latestMetadata();
   }
-  await messages.purge();
+  await messages.purge({ keepsIds: await isShared(context, queue) });
   // The purge has succeeded. This wait only lets the queue count 0 when the action returns.
   if (queue.redrive !== null) {
     await messages.flushDeadLetters().catch(ignoreBecause("the coordinator copies them later"));
