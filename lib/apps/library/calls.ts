@@ -49,6 +49,7 @@ export function callsOf<M extends Machine>(
     },
     async addMember(name, address, options) {
       requireAddress(name, address);
+      member.requireMayHaveOthers(`add member ${name}`);
       return await change(member, name, address, options) as Exclude<MemberState, "removed">;
     },
     removeMember: async (name, options) => void await change(member, name, null, options),

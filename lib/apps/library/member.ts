@@ -9,6 +9,7 @@ import type { Replica } from "../../consensus/multiraft/replica.ts";
 import { Node, type NodeOptions } from "../../consensus/node/node.ts";
 import { serveRaftView } from "../../consensus/node/raft_view.ts";
 import { readReplayMark, writeReplayMark } from "../../consensus/storage/directory/replay_mark.ts";
+import { tryWrite } from "../../consensus/storage/disks/disk.ts";
 import { MachineAdapter } from "./adapter.ts";
 import { APP_GROUP, describeEntry } from "./commands.ts";
 import { Confirmation } from "./confirmation.ts";
@@ -96,7 +97,13 @@ export class Member<M extends Machine> {
       await options.release();
       throw thrown;
     }
-    member.orFail(() => member.serve());
+    member.orFail(() => {
+      member.serve();
+      const stored = Object.keys(member.node.replica?.raft.membership.nodes ?? {});
+      if (stored.length > 1) {
+        member.requireMayHaveOthers(`start ${options.node.name}, whose cluster has other members`);
+      }
+    });
     // The first calls would otherwise spend their timeouts on this wait.
     while (member.node.isListening && member.failure === null) await sleep(member.clock, POLL_MS);
     const { replica } = member.node;
@@ -200,6 +207,16 @@ export class Member<M extends Machine> {
     if (this.refusal !== null) throw this.refusal;
   }
 
+  /** Throws if these options would make this member found a second cluster after the loss of its disk. */
+  requireMayHaveOthers(action: string): void {
+    const { name, peers, bootstrap } = this.options.node;
+    if (bootstrap !== undefined || peers.length > 1) return;
+    const reason =
+      `the option peers lists only ${name}, which would create a second cluster if it ` +
+      "lost its disk. Restart it with peers that list all members";
+    throw new TrilogError("invalid_argument", `Cannot ${action}: ${reason}`);
+  }
+
   /** Resolves when what has just been read from the machine may be shown. */
   async whenTrusted(endMs: number, isStale: boolean): Promise<void> {
     const { adapter } = this;
@@ -285,6 +302,10 @@ export class Member<M extends Machine> {
     const { clock, adapter: { position } } = this;
     const { count } = replica.checkpoints.failures;
     replica.checkpointNow();
+    // A start checks every byte of the newest segment, and no other member could replace a damaged one.
+    if (replica.repair.isOnlyReplica && replica.checkpoints.isBusy) {
+      tryWrite(() => replica.store.roll());
+    }
     const endMs = clock.monotonicMs() + STOP_CONFIRMATION_MS;
     for (this.confirm(); this.failure === null && replica.checkpoints.isBusy; this.confirm()) {
       if (!this.confirmation!.covers(position) && clock.monotonicMs() >= endMs) return;

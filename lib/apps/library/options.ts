@@ -116,7 +116,7 @@ export function checkRestoreOptions(options: RestoreOptions): void {
   requireName(name);
   requireAddress(name, address);
   if (!isText(directory)) throw invalid("option directory", "it must be the path of a folder");
-  if (!["undefined", "function"].includes(typeof machine)) {
+  if (typeof machine !== "function") {
     throw invalid("option machine", "it must be a function such as () => new Bank()");
   }
 }

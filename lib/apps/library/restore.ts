@@ -44,18 +44,16 @@ const GROUP_NUMBER = 1;
 /** The log has no entries, so its segment never fills during the restore. */
 const SEGMENT_BYTES = 16 * 1024 * 1024;
 
-/** Reads the whole backup, and also loads it into a machine if `factory` is given. It writes nothing. */
+/** Reads the whole backup, and loads it into a machine. It writes nothing. */
 export async function checkBackup(
   backup: BackupReader,
-  factory: (() => Machine) | undefined,
+  factory: () => Machine,
   yieldNow: () => Promise<void>,
 ): Promise<void> {
   for (const _ of backup.parts()) await yieldNow();
-  // An adapter calls its factory only when it restores a state.
-  const adapter = new MachineAdapter(factory!);
+  const adapter = new MachineAdapter(factory);
   const replicated = new SessionMachine(adapter);
   replicated.requireKnown(backup.parts());
-  if (factory === undefined) return;
   try {
     replicated.restoreParts(backup.parts());
   } finally {

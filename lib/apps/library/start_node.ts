@@ -1,6 +1,6 @@
 /** This module starts a node of the library on the system's disk, sockets and clock. */
 
-import { createLogger, silentLogger } from "../../base/logging/logger.ts";
+import { createLogger, type Logger } from "../../base/logging/logger.ts";
 import { randomIdentity, systemRandom } from "../../base/system_random.ts";
 import { systemClock as clock } from "../../base/time/system_clock.ts";
 import { bindSockets } from "../../consensus/net/tcp_bound.ts";
@@ -30,13 +30,7 @@ export async function startOnSystem<M extends Machine>(
   const { name, peers, tls, log, listen = peers[name] } = options;
   const pems = tls &&
     { ca: pemText("ca", tls.ca), cert: pemText("cert", tls.cert), key: pemText("key", tls.key) };
-  // An error of the user's function must not interrupt the code that logs.
-  const write = (line: string) => queueMicrotask(() => log!(line.trimEnd()));
-  const logger = log
-    ? createLogger({ level: "info", format: "text", clock, write, wording: PROGRAM_WORDING }).with({
-      node: name,
-    })
-    : silentLogger;
+  const logger = loggerFor(log).with({ node: name });
   const warn = (reason: string) =>
     logger.warn("the file system cannot sync directories", { reason });
   const withBackupFile = backupFilesOutside(options.directory);
@@ -75,4 +69,12 @@ export async function startOnSystem<M extends Machine>(
     throw inWords(withNeededSpace(thrown), PROGRAM_WORDING);
   });
   return callsOf(member, withBackupFile);
+}
+
+/** Without the user's function, only warnings and errors are logged, to stderr. */
+function loggerFor(log: NodeOptions<Machine>["log"]): Logger {
+  // An error of the user's function must not interrupt the code that logs.
+  const write = (line: string) => queueMicrotask(() => (log ?? console.error)(line.trimEnd()));
+  const level = log === undefined ? "warn" : "info";
+  return createLogger({ level, format: "text", clock, write, wording: PROGRAM_WORDING });
 }

@@ -16,8 +16,9 @@ export interface NodeOptions<M extends Machine> {
   readonly machine: () => M;
   /**
    * Whether a member with an empty directory may start a new cluster. With `false`, it only joins an
-   * existing one, so a lost disk can never lead to a second cluster. By default, a member whose `peers`
-   * name only itself first waits 1.5 seconds for a recall by other members, which `true` skips.
+   * existing one. By default, it starts one together with all its `peers`, if none of them belongs to a
+   * cluster. A member whose `peers` name only itself then first waits 1.5 seconds for a recall by other
+   * members, which `true` skips, and its cluster cannot grow.
    */
   readonly bootstrap?: boolean | undefined;
   /** The `host:port` to bind. The default is this member's address in `peers`. */
@@ -26,7 +27,10 @@ export interface NodeOptions<M extends Machine> {
   readonly tls?: TlsOptions | undefined;
   /** How long the leader may be silent before an election. The default is 1,000. */
   readonly electionTimeoutMs?: number | undefined;
-  /** Receives one line for each event, such as an election. By default nothing is logged. */
+  /**
+   * Receives one line for each event, such as an election. By default, only warnings and errors are
+   * logged, to stderr.
+   */
   readonly log?: ((line: string) => void) | undefined;
   /**
    * Is called shortly after this node has learnt of another leader, but not before `startNode` has
@@ -44,8 +48,8 @@ export interface RestoreOptions {
   readonly address: string;
   /** That member's folder, which must be empty or missing. */
   readonly directory: string;
-  /** If it is given, the backup is first loaded into such a machine, and is refused if that fails. */
-  readonly machine?: (() => Machine) | undefined;
+  /** The backup is first loaded into such a machine, and is refused if that fails. */
+  readonly machine: () => Machine;
 }
 
 /** The contents of PEM files. */
@@ -158,7 +162,8 @@ export interface RaftNode<M extends Machine> {
   /**
    * Admits a node, and waits until it is a `voter`. At the timeout, it resolves with `invited` if the
    * node has not joined, or with `learner`. The node's own log then has the reason. It rejects with
-   * `unsupported_version` if the node's machine does not know the cluster's version.
+   * `unsupported_version` if the node's machine does not know the cluster's version, and with
+   * `invalid_argument` if this member has no option `bootstrap` and its `peers` list only itself.
    */
   addMember(
     name: string,

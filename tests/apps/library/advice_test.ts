@@ -32,7 +32,7 @@ async function failsWith(node, text) {
 
 Deno.test("the errors of names, peers and members name options and methods", async () => {
   await using cluster = new Cluster("a");
-  const a = await cluster.start("a");
+  const a = await cluster.start("a", undefined, { bootstrap: true });
   await a.propose(pay(1));
   const peers = { ...cluster.peers, b: newAddress() };
   const b = await cluster.start("b", undefined, { peers });

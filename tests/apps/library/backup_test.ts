@@ -137,7 +137,7 @@ Deno.test("every changed byte and every truncation of a backup is refused", asyn
   const check = async (bytes) => {
     const readAt = (at, into) => (into.set(bytes.subarray(at, at + into.length)), into.length);
     const backup = new BackupReader({ size: () => bytes.length, readAt }, "the-file");
-    await checkBackup(backup, undefined, yieldNow);
+    await checkBackup(backup, () => new Bank(), yieldNow);
   };
   await check(intact);
   for (let at = 0; at < intact.length; at += 1) {
@@ -189,7 +189,12 @@ Deno.test("a refused backup or restore says why, and changes no file", async () 
   const files = () =>
     [...walkSync(root)].map(({ path, isFile }) => [path, isFile && Deno.readFileSync(path)]);
   const before = files();
-  const target = { name: "x", address: newAddress(), directory: `${root}/new/x` };
+  const target = {
+    name: "x",
+    address: newAddress(),
+    directory: `${root}/new/x`,
+    machine: () => new Bank(),
+  };
   const otherMachine = bankWith({ restore: ([first]) => first.rows.length });
   for (
     const [file, options, code, text] of [
@@ -197,6 +202,7 @@ Deno.test("a refused backup or restore says why, and changes no file", async () 
       ["a/identity", {}, "invalid_argument", "not a backup of trilog/raft"],
       ["missing/file", {}, "invalid_argument", "no such file"],
       ["intact", { machine: otherMachine }, "machine_failed", "restore has failed"],
+      ["intact", { machine: undefined }, "invalid_argument", "option machine"],
       ["intact", { directory: `${root}/a` }, "invalid_argument", "not empty"],
       ["intact", { address: "nowhere" }, "invalid_argument", "nowhere"],
       ["intact", { peers: {} }, "invalid_argument", "option peers"],
@@ -264,7 +270,7 @@ Deno.test("a backup follows links, replaces only regular files, and removes aban
     await node.backup(at(name));
     assertEquals(Deno.readLinkSync(at(name)), links[name]);
     const target = { name: "x", address: newAddress(), directory: at(`from-${name}`) };
-    await restoreBackup(at(links[name]), target);
+    await restoreBackup(at(links[name]), { ...target, machine: () => new Bank() });
   }
   const namesIn = (folder) => [...Deno.readDirSync(at(folder))].map(({ name }) => name).sort();
   assertEquals(namesIn("store"), ["new", "old", recent, "trilog-backup.mine.tmp"]);
@@ -281,7 +287,12 @@ Deno.test("a backup follows links, replaces only regular files, and removes aban
       ["loop", "form a loop"],
     ]
   ) await failure(node.backup(at(path)), "invalid_argument", text);
-  const target = { name: "x", address: newAddress(), directory: at("x") };
+  const target = {
+    name: "x",
+    address: newAddress(),
+    directory: at("x"),
+    machine: () => new Bank(),
+  };
   await failure(restoreBackup(at("pipe"), target), "invalid_argument", "not a regular file");
   assertEquals([namesIn(""), namesIn("data")], before);
 });

@@ -27,7 +27,7 @@ export class Cluster {
   async start(name, machine = () => new Bank(), options = {}) {
     const common = { name, peers: this.peers, directory: `${this.root}/${name}`, token: "secret" };
     const node = await startOnSystem(
-      { ...common, machine, electionTimeoutMs: 300, ...options },
+      { ...common, machine, electionTimeoutMs: 300, log() {}, ...options },
       this.segmentBytes,
     );
     node.closed.catch(() => {});

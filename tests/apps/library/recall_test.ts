@@ -129,3 +129,19 @@ Deno.test("members with bootstrap: false start no cluster, even if all of them a
     "true or false",
   );
 });
+
+Deno.test("a member that lists only itself has other members only with the option bootstrap", async () => {
+  await using cluster = new Cluster("ab");
+  const first = { peers: { a: cluster.peers.a } };
+  const lone = await cluster.start("a", undefined, first);
+  await lone.propose(pay(5));
+  await failure(lone.addMember("b", cluster.peers.b), "invalid_argument", "list all members");
+  assertEquals(lone.status().members.length, 1);
+  const a = await cluster.restart("a");
+  await cluster.start("b");
+  await eventually("b votes", async () => await a.addMember("b", cluster.peers.b) === "voter");
+  await a.stop();
+  await failure(cluster.start("a", undefined, first), "invalid_argument", "list all members");
+  const again = await cluster.start("a", undefined, { ...first, bootstrap: false });
+  assertEquals(await eventually("a read", () => again.read(balance)), 5);
+});

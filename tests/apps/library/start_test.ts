@@ -4,6 +4,7 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { parseSize } from "../../../lib/base/text/units.ts";
 import { withNeededSpace } from "../../../lib/consensus/storage/disks/needed_space.ts";
 import { Cluster, failure, pay } from "./cluster.ts";
+import { bankWith } from "./machines.ts";
 import { VirtualCluster } from "./virtual_cluster.ts";
 
 Deno.test("a member that crashed on a full disk starts, or names an amount that suffices", async () => {
@@ -58,4 +59,23 @@ Deno.test("a host name of its own that does not resolve yet is a retryable error
     Deno.listen = listen;
   }
   await cluster.start("a", undefined, { bootstrap: true });
+});
+
+Deno.test("without the option log, a failed snapshot is reported on stderr, and an election is not", async () => {
+  await using cluster = new Cluster("a");
+  const [lines, { error }] = [[], console];
+  console.error = (line) => lines.push(line);
+  try {
+    const machine = bankWith({ snapshot: () => [new Date()] });
+    const node = await cluster.start("a", machine, { bootstrap: true, log: undefined });
+    await node.propose(pay(5));
+    await failure(node.snapshot(), "machine_failed");
+    await node.stop().catch(() => {});
+  } finally {
+    console.error = error;
+  }
+  assert(
+    lines.length > 0 && lines.every((line) => line.includes("skipped a snapshot")),
+    `${lines}`,
+  );
 });

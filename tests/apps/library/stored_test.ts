@@ -52,7 +52,7 @@ for (const { name: file } of Deno.readDirSync(STORED_BACKUPS)) {
   Deno.test(`${file}: a backup is restored with its state, its version and its ids`, async () => {
     await using cluster = new Cluster("z");
     const target = { name: "z", address: cluster.peers.z, directory: `${cluster.root}/z` };
-    await restoreBackup(`${STORED_BACKUPS}/${file}`, target);
+    await restoreBackup(`${STORED_BACKUPS}/${file}`, { ...target, machine: () => new Diary() });
     const node = await cluster.start("z", () => new Diary());
     assertEquals((await node.propose("après", { id: "in the log" })).sequence, 6);
     await node.propose(true);
