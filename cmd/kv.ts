@@ -20,7 +20,7 @@ export const command = defineCommand({
   summary: "read and write the key-value store, or run a store with its own nodes",
   details: [
     "With --bootstrap, it is a client of the store that `trilog server` and every cluster have.",
-    "A command without any address goes to the default servers of the other commands.",
+    "Without any address, it uses the default servers of the other commands.",
     "With --connect, it is a client of a store with nodes of its own. A client executes the",
     "command in WORDS, or reads commands from the terminal or a pipe, one per line. A node reads",
     "commands only with --prompt. `members`, `member`, `status` and `explain` need nodes.",

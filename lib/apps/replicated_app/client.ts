@@ -263,7 +263,8 @@ export class AppClient<App extends AnyApplication, B extends Backend = Backend> 
     const { op } = request;
     const { error } = attempts;
     const reason = String(attempts.reason);
-    const code = error === null || error.retryable ? "unavailable" : error.code;
+    const isOutage = error === null || (error.retryable && error.code !== "disk_full");
+    const code = isOutage ? "unavailable" : error.code;
     // Errors about membership changes and missing permissions are already complete sentences.
     if (op === "member" || code === "not_authorized") return failed({ op, code, message: reason });
     const { noEffectError } = this.language.application.options;

@@ -87,15 +87,14 @@ const NODE_FLAGS = [...Object.keys(nodeOnlyFlags), "reads", "lease", "prompt"];
 /**
  * Returns the managers of the cluster whose store the command uses, or undefined if it uses none.
  * The environment variable applies only if no flag asks for a node or for a client of nodes. So
- * does the default address, which also needs a command.
+ * does the default address.
  */
 export function clusterOf(context: KvContext): readonly string[] | undefined {
-  const { flags: { bootstrap }, rawFlags, words } = context;
+  const { flags: { bootstrap }, rawFlags } = context;
   const otherFlags = ["connect", ...NODE_FLAGS];
   if (rawFlags.bootstrap === undefined) {
     if (otherFlags.some((name) => rawFlags[name] !== undefined)) return undefined;
-    return bootstrap ??
-      (words.length > 0 ? bootstrapFlags.bootstrap.default.split(",") : undefined);
+    return bootstrap ?? bootstrapFlags.bootstrap.default.split(",");
   }
   kv.refuseFlags(context, otherFlags, (flag) => {
     return `--bootstrap runs a client of a cluster's store, so ${flag} does not apply; remove it`;
