@@ -15,20 +15,20 @@ export const command = defineCommand({
     "nothing",
     "and takes no lock, so it is safe on a directory that is in use. An incomplete last " +
     "write that",
-    "was never synced is not a problem. Damage to a file that the server rebuilds at its " + "next",
-    "start is reported as harmless, and the exit status remains 0.\n",
+    "was never synced is not a problem. Damage that the server mends at its next stop or start",
+    "is reported as harmless, and the exit status remains 0.\n",
     "With --receipts, it reads the topics of a running cluster instead. It counts the " +
     "messages that",
     "`trilog produce --receipts FILE` recorded as acknowledged but that are missing or " +
-    "changed.",
+    "changed. A file without any receipt is refused.",
   ].join("\n"),
   examples: [
-    "trilog verify ./trilog-data/b1",
+    "trilog verify ./trilog-data",
     "trilog verify --json ./a1",
     "trilog verify --receipts sent.jsonl",
   ],
   positionals: {
-    directory: { help: "data directory of one node", completion: "file", optional: true },
+    directory: { help: "data directory of one server or node", completion: "file", optional: true },
   },
   flags: {
     receipts: {

@@ -250,6 +250,9 @@ const RAFT_METRICS = {
     "1 if the background scan has found corrupt entries that no other replica can repair.",
     "group",
   ),
+  trilog_since_mended_damage_seconds: gauge(
+    "Time since the only replica of a log last mended a damaged file, from its journal or its memory.",
+  ),
   trilog_replica_unconfirmed: gauge(
     "It is 1 for a follower that has not yet responded to its leader, so that its lag is unknown.",
     "group",

@@ -212,6 +212,12 @@ export const ALERT_CASES: Readonly<Record<string, AlertCase>> = {
     labels: `${SERVER},group="p/1/0"`,
     silent: [{ trilog_groups: always(1) }],
   },
+  TrilogDiskHasDamagedAFile: threshold(
+    "trilog_since_mended_damage_seconds",
+    86_399,
+    86_400,
+    SERVER,
+  ),
   TrilogLogLinesWereDropped: threshold("trilog_log_since_drop_seconds", 3_599, 3_600, SERVER),
   TrilogServerStartedOnCopy: copyStart("recovered", "suspected"),
   TrilogServerMayRunOnCopy: copyStart("suspected", "recovered"),

@@ -11,16 +11,28 @@ const IN_MEMORY = 0x01021994;
 /** The types of Linux's `statfs` whose stamps last. `deno task suite file-systems` tries those on disks. */
 const RELIABLE_TYPES = [EXT, XFS, BTRFS, IN_MEMORY];
 
+/** A file is created and written within this time, unless its disk stalls. */
+export const CREATION_MS = 100;
+
 export function stampOf(
   path: string,
 ): { bornAtMs: number | null; inode: string; isReliable: boolean } {
   const type = fileSystemTypeOf(path);
+  const info = Deno.statSync(path);
   return {
-    // Btrfs can lose the birth time of a new file in a power failure, but never reuses an inode number.
-    bornAtMs: type === BTRFS ? null : birthTimeOf(Deno.statSync(path)),
+    bornAtMs: type === BTRFS && !hasPlausibleBirth(info) ? null : birthTimeOf(info),
     inode: String(statSync(path, { bigint: true }).ino),
     isReliable: RELIABLE_TYPES.includes(type),
   };
+}
+
+/**
+ * Btrfs can lose the birth time of a new file in a power failure. A file that is written only once, and
+ * any copy of it, is born between the times of its last write and of the last change of its inode.
+ */
+function hasPlausibleBirth(info: Deno.FileInfo): boolean {
+  const bornAtMs = birthTimeOf(info) ?? 0;
+  return bornAtMs >= Number(info.mtime) - CREATION_MS && bornAtMs <= Number(info.ctime);
 }
 
 export function birthTimeOf({ birthtime }: Deno.FileInfo): number | null {

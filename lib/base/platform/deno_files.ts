@@ -18,6 +18,7 @@ export function denoFiles(system: FileSystem = fileSystem): RuntimeFiles {
     enforcesLocks: system.enforcesLocks,
     createDirectory: (path) => privateFiles().createDirectory(path),
     list: (path) => [...Deno.readDirSync(path)].map(({ name }) => name),
+    inodeOf: (path) => Deno.statSync(path).ino ?? 0,
     remove: (path) => system.remove(path, { recursive: true }),
     rename: (from, to) => system.rename(from, to),
     open: (path, mode) =>
@@ -73,6 +74,10 @@ class DenoFile implements RuntimeFile {
   /** A seek is much cheaper than `statSync`, which matters when opening thousands of logs. */
   size(): number {
     return this.position = this.file.seekSync(0, Deno.SeekMode.End);
+  }
+
+  inode(): number {
+    return this.file.statSync().ino ?? 0;
   }
 
   read(position: number, into: Uint8Array): number {

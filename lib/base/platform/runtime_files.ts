@@ -18,6 +18,7 @@ export type OpenMode = "read" | "write" | "create";
 
 export interface RuntimeFile {
   size(): number;
+  inode(): number;
   /** Returns the number of bytes read, which is 0 only at the end of the file. */
   read(position: number, into: Uint8Array): number;
   /** Returns the number of bytes written, which may be fewer than given. */
@@ -37,6 +38,7 @@ export interface RuntimeFiles {
   /** Creates a private directory and its parents, unless they exist. */
   createDirectory(path: string): void;
   list(path: string): string[];
+  inodeOf(path: string): number;
   /** Removes a file, or a directory with its contents. */
   remove(path: string): void;
   rename(from: string, to: string): void;

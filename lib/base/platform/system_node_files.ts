@@ -33,6 +33,7 @@ export function nodeFiles(thread: SyncThread): RuntimeFiles {
     enforcesLocks: isWindows,
     createDirectory: (path) => fs.mkdirSync(path, { recursive: true, mode: PRIVATE_DIRECTORY }),
     list: (path) => fs.readdirSync(path),
+    inodeOf: (path) => fs.statSync(path).ino,
     remove: (path) => retry(isInUse, path, () => fs.rmSync(path, { recursive: true, force: true })),
     rename: (from, to) => retry(isInUse, from, () => fs.renameSync(from, to)),
     open: (path, mode) => retry(isNotShared, path, () => open(path, OPEN_FLAGS[mode])),
@@ -43,7 +44,7 @@ export function nodeFiles(thread: SyncThread): RuntimeFiles {
       return descriptor === null ? null : new NodeFile(descriptor, thread);
     },
     mayMeasureSpace: () => true,
-    blockBytesOf: () => null,
+    blockBytesOf: (directory) => (fs.statfsSync(directory) as { frsize?: number }).frsize || null,
     isInUse,
     isNotShared,
     isDenied: (thrown) => hasCode(thrown, ["EACCES", "EPERM"]),
@@ -66,6 +67,10 @@ class NodeFile implements RuntimeFile {
 
   size(): number {
     return fs.fstatSync(this.descriptor).size;
+  }
+
+  inode(): number {
+    return fs.fstatSync(this.descriptor).ino;
   }
 
   read(position: number, into: Uint8Array): number {

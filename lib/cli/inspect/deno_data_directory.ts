@@ -29,6 +29,11 @@ import { readIdentity } from "../../consensus/storage/directory/identity.ts";
  * `invalid_argument` if the path is not a data directory. This function never creates a directory.
  */
 export function existingDataDirectory(directory: string): Disk {
+  return withJournal(storedDataDirectory(directory));
+}
+
+/** Like {@link existingDataDirectory}, but shows the files as they are. */
+export function storedDataDirectory(directory: string): Disk {
   const refuse = (reason: string) =>
     new TrilogError("invalid_argument", `Cannot read ${directory}: ${reason}`);
   try {
@@ -37,18 +42,28 @@ export function existingDataDirectory(directory: string): Disk {
     if (thrown instanceof Deno.errors.NotFound) throw refuse("there is no such directory");
     throw thrown;
   }
-  const disk = new DenoDisk(directory);
-  if (!disk.exists(IDENTITY_FILE) && !disk.exists(GROUPS_DIRECTORY)) {
-    const subdirectories = SERVER_SUBDIRECTORIES.map((part) => join(directory, part)).filter(
-      hasIdentity,
-    );
-    throw refuse(
-      subdirectories.length > 0
-        ? `it belongs to trilog server; use its subdirectories ${listed(subdirectories)}`
-        : "it is not the data directory of a node (use the path that was passed to --data)",
-    );
-  }
-  return withJournal(disk);
+  if (isNodeDirectory(directory)) return new DenoDisk(directory);
+  const subdirectories = serverSubdirectoriesOf(directory).map((part) => join(directory, part));
+  throw refuse(
+    subdirectories.length > 0
+      ? `it belongs to trilog server; use its subdirectories ${listed(subdirectories)}`
+      : "it is not the data directory of a node (use the path that was passed to --data)",
+  );
+}
+
+function isNodeDirectory(directory: string): boolean {
+  return existsSync(directory, { isDirectory: true }) &&
+    [IDENTITY_FILE, GROUPS_DIRECTORY].some((name) => existsSync(join(directory, name)));
+}
+
+/** Returns the names of the directories of a server's manager and brokers, or none for any other path. */
+export function serverSubdirectoriesOf(directory: string): string[] {
+  if (!existsSync(directory, { isDirectory: true }) || isNodeDirectory(directory)) return [];
+  const cores = [...Deno.readDirSync(directory)].map(({ name }) => name)
+    .filter((name) => /^broker-\d+$/.test(name)).sort();
+  return [...SERVER_SUBDIRECTORIES, ...cores].filter((name) =>
+    isNodeDirectory(join(directory, name))
+  );
 }
 
 /** The subdirectories of the data directory of `trilog server`. */

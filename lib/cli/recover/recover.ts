@@ -3,6 +3,8 @@
  * forms a cluster on its own.
  */
 
+import { join } from "@std/path";
+import { TrilogError } from "../../base/errors.ts";
 import { kvApp } from "../../apps/kv/application.ts";
 import { hasSkip } from "./migrations/old_stores.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
@@ -22,7 +24,7 @@ import { MANAGERS_GROUP } from "../../server/stored_commands.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import { printResult } from "../../terminal/terminal.ts";
-import { existingDataDirectory } from "../inspect/deno_data_directory.ts";
+import { existingDataDirectory, otherOwnerOf } from "../inspect/deno_data_directory.ts";
 import { isServerDirectory, loneServerLines, recoverServer } from "./recover_server.ts";
 
 const SEGMENT_BYTES = 16 * 2 ** 20;
@@ -43,9 +45,11 @@ export async function recoverDirectory(
   >,
 ): Promise<number> {
   if (isServerDirectory(args.directory)) {
+    refuseRoot(join(args.directory, "manager"));
     return await recoverServer(args.directory, flags.acceptLoss, output);
   }
   const disk = existingDataDirectory(args.directory);
+  refuseRoot(args.directory);
   if (!flags.acceptLoss) {
     const node = nodeObject(readStoredNode(disk));
     await printResult(output, node, [
@@ -71,6 +75,15 @@ export async function recoverDirectory(
     ...loneServerLines(args.directory, members),
   ]);
   return exitStatus.done;
+}
+
+/** The server's user could not read the files that root creates. */
+function refuseRoot(directory: string): void {
+  const uid = otherOwnerOf(directory);
+  if (uid === null) return;
+  const reason = `it belongs to user ${uid}, who could not read the files that root creates. ` +
+    `Run the command as that user, for example with \`sudo -u '#${uid}'\``;
+  throw new TrilogError("invalid_argument", `Cannot recover ${directory}: ${reason}`);
 }
 
 /**

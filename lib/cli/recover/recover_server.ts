@@ -7,7 +7,7 @@ import { COPY_CONSEQUENCES } from "../../protocol/cluster/copy_consequences.ts";
 import { readLoneServer, recoverLoneServer } from "../../server/copies/copy_recovery.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import { printResult } from "../../terminal/terminal.ts";
-import { hasIdentity, otherOwnerOf } from "../inspect/deno_data_directory.ts";
+import { hasIdentity } from "../inspect/deno_data_directory.ts";
 
 export function isServerDirectory(directory: string): boolean {
   return !hasIdentity(directory) && hasIdentity(join(directory, "manager"));
@@ -30,9 +30,7 @@ export async function recoverServer(
 ): Promise<number> {
   const manager = join(directory, "manager");
   const disk = new DenoDisk(manager);
-  const { name, level } = acceptLoss
-    ? await recoverLoneServer(disk, otherOwnerOf(manager))
-    : readLoneServer(disk);
+  const { name, level } = acceptLoss ? await recoverLoneServer(disk) : readLoneServer(disk);
   const start = acceptLoss ? "its next start" : "after --accept-loss, its next start";
   await printResult(output, { name, level, isMarkedAsCopied: acceptLoss }, [
     `${name} is the only server of its cluster`,

@@ -6,6 +6,7 @@
 import { fileSystem } from "../../base/platform/deno_file_system.ts";
 import { displayText, utf8 } from "../../base/encoding/bytes.ts";
 import type { Timer } from "../../base/time/clock.ts";
+import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { textChunks } from "../../base/text/text_encoding.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
@@ -64,5 +65,8 @@ export async function readReceipts(path: string): Promise<Receipts> {
   for await (const lines of readLineBatches(textChunks(file.readable), limits.recordBytes)) {
     for (const line of lines) receipts.add(displayText(lineContent(line)));
   }
-  return receipts;
+  if (!receipts.isEmpty) return receipts;
+  const reason =
+    "it has no receipt, so nothing can be checked. Write it with trilog produce --receipts";
+  throw new TrilogError("invalid_argument", `Cannot verify ${path}: ${reason}`);
 }

@@ -74,6 +74,10 @@ export class Receipts {
   private lines = 0;
   private unfinished = 0;
 
+  get isEmpty(): boolean {
+    return this.partitions.size === 0;
+  }
+
   /** Adds a line. Throws `invalid_argument` if it is neither a receipt nor the beginning of one. */
   add(rawLine: string): void {
     this.lines += 1;

@@ -3,14 +3,21 @@
  * cluster, and prints the problems.
  */
 
+import { join } from "@std/path";
 import { TrilogError } from "../../base/errors.ts";
+import { faultsUnderJournal, withJournal } from "../../consensus/storage/journal/journal_view.ts";
 import { type Fault, verifyDirectory } from "../../consensus/storage/recovery/inspect.ts";
 import type { Invocation, OutputContext } from "../../terminal/command.ts";
 import { type QueueFlags } from "../../terminal/common_flags.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import { printError, printLines, printResults } from "../../terminal/terminal.ts";
 import { counted, groupedNumber } from "../../base/text/units.ts";
-import { checks, existingDataDirectory, faultLine } from "../inspect/deno_data_directory.ts";
+import {
+  checks,
+  faultLine,
+  serverSubdirectoriesOf,
+  storedDataDirectory,
+} from "../inspect/deno_data_directory.ts";
 import { withClient } from "../shared/queue_client.ts";
 import { readReceipts } from "./deno_receipt_file.ts";
 import { topicsOf } from "./topics.ts";
@@ -27,13 +34,25 @@ export async function verify(
     );
   }
   if (args.directory === undefined) return await verifyReceipts(flags, output);
-  const faults = verifyDirectory(existingDataDirectory(args.directory), checks);
+  const faults = faultsIn(args.directory);
   await printResults(output, faults, faults.map(textOf));
   const { length } = faults.filter(({ harmless }) => !harmless);
   const count = length === 1 ? "1 fault" : `${length} faults`;
   const verdict = `${args.directory}: ${length === 0 ? "sound" : count}`;
   if (!output.json) printError(output.terminal, verdict);
   return length === 0 ? exitStatus.done : exitStatus.failed;
+}
+
+/** The paths of the faults are relative to `directory`, which may belong to a node or to a whole server. */
+function faultsIn(directory: string): Fault[] {
+  const parts = serverSubdirectoriesOf(directory);
+  if (parts.length > 0) {
+    return parts.flatMap((part) =>
+      faultsIn(join(directory, part)).map((fault) => ({ ...fault, file: `${part}/${fault.file}` }))
+    );
+  }
+  const disk = storedDataDirectory(directory);
+  return [...verifyDirectory(withJournal(disk), checks), ...faultsUnderJournal(disk)];
 }
 
 async function verifyReceipts(

@@ -12,6 +12,9 @@ import { isFirstReleaseTerm } from "../storage/directory/first_terms.ts";
 import type { StateMachine } from "./state_machine.ts";
 
 export class AppliedState {
+  /** The index of the last command that this object has applied, or 0. */
+  lastCommandIndex = 0;
+
   /**
    * `meta` describes the current state as a snapshot would. Its index is 0 if the state machine is
    * empty.
@@ -44,6 +47,7 @@ export class AppliedState {
     else if (kind === EntryKind.membership) membership = decodeMembership(data);
     else if (kind === EntryKind.emptied) this.machine.applyEmptied?.(context);
     if (levelOf(membership) > context.level) this.machine.migrate?.(context.level);
+    if (kind === EntryKind.command) this.lastCommandIndex = index;
     this.meta = { last: { index, term }, timeMs, membership };
     return response;
   }

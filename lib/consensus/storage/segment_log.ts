@@ -27,7 +27,7 @@ import { TrilogError } from "../../base/errors.ts";
 import { type Logger, silentLogger } from "../../base/logging/logger.ts";
 import { NO_MEMBERS } from "../raft/membership.ts";
 import type { Entry, HardState, Index, Membership, SnapshotMeta, Term } from "../raft/types.ts";
-import { type Disk, isDiskFull, tryWrite, unlessInUse } from "./disks/disk.ts";
+import { type Disk, isDiskFull, isInPlace, tryWrite, unlessInUse } from "./disks/disk.ts";
 import { GroupCommit } from "./group_commit.ts";
 import { indexName, joinPath, segmentPath } from "./directory/layout.ts";
 import { RECORD_HEADER_BYTES, RecordKind, RecordWriter } from "./record.ts";
@@ -41,6 +41,8 @@ import {
   membershipOf,
   writeIndexFile,
 } from "./segment_index.ts";
+import { corrupt } from "./recovery/corrupt_file.ts";
+import { SegmentCheck } from "./recovery/segment_check.ts";
 import { SegmentRepair } from "./recovery/segment_repair.ts";
 import { SegmentFiles } from "./segment_reader.ts";
 import { SegmentSize } from "./segment_size.ts";
@@ -103,6 +105,7 @@ interface Active {
   /** The number of bytes of the file that are known to be synced. */
   synced: number;
   records: number;
+  check?: SegmentCheck;
 }
 
 class SegmentLog implements LogStore {
@@ -130,6 +133,8 @@ class SegmentLog implements LogStore {
   private starts: { readonly number: number; readonly first: Index; bytes: number }[] = [];
   /** The value of the index's change counter when `starts` was computed. */
   private startsChangeCount = -1;
+  private hasWrittenSincePlaceCheck = false;
+  private isClosed = false;
 
   constructor(
     private readonly logDir: LogDirectory,
@@ -280,6 +285,7 @@ class SegmentLog implements LogStore {
     this.orPoison(() => this.reserve.use(write, mayUseReserve));
     active.segmentFile.bytes += bytes.length;
     active.records += records;
+    this.hasWrittenSincePlaceCheck = true;
     writer.release();
   }
 
@@ -426,6 +432,21 @@ class SegmentLog implements LogStore {
     // header.
     if (run.segment === this.active.segmentFile.number) this.startSegment(null);
     return this.repairOf(run.segment).find();
+  }
+
+  *checkNewestSegment(): Generator<number, void, void> {
+    const { active } = this;
+    active.check ??= new SegmentCheck(active.segment);
+    for (const cost of active.check.steps(active.synced)) {
+      yield cost;
+      if (this.isClosed || this.active !== active) return;
+    }
+  }
+
+  restoreFromJournal(): boolean {
+    this.commit.check();
+    const { file } = this.active.segment;
+    return this.orPoison(() => file.restoreFromJournal?.() ?? false);
   }
 
   repairWith(damage: Damage, entries: readonly Entry[]): Damage | null {
@@ -610,6 +631,15 @@ class SegmentLog implements LogStore {
     });
   }
 
+  requireInPlace(): void {
+    if (!this.hasWrittenSincePlaceCheck) return;
+    const { path, file } = this.active.segment;
+    if (!this.orPoison(() => isInPlace(this.logDir.disk, path, file))) {
+      throw corrupt(path, 0, "another program has deleted or replaced it while it was in use");
+    }
+    this.hasWrittenSincePlaceCheck = false;
+  }
+
   /**
    * Updates the sync mark if it is far behind. A log with few writes relies on its owner to call
    * `LogStore.mark` instead.
@@ -620,6 +650,7 @@ class SegmentLog implements LogStore {
   }
 
   close(): void {
+    this.isClosed = true;
     try {
       this.repair?.close();
       this.syncNow();

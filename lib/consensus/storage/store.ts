@@ -129,6 +129,11 @@ export interface LogStore extends EntryLog, LogSegments, RepairableLog, LogBase,
    */
   mark(): boolean;
   /**
+   * Throws `corrupt` if another program has deleted or replaced the segment that is being written. It
+   * makes no system call unless the log has been written since the last call.
+   */
+  requireInPlace(): void;
+  /**
    * Syncs the log and its sync mark, and closes it. The store must not be used afterwards. If the
    * sync must wait for space, this throws `disk_full`, and the store is closed nevertheless.
    */
@@ -212,6 +217,14 @@ export interface RepairableLog {
    * `corrupt` if even the header is unreadable, or `disk_full`.
    */
   findDamage(index: Index): Damage | null;
+  /**
+   * Verifies the synced bytes of the segment that is being written, including its header and hard
+   * states. Each step yields its cost, as a number of bytes. The steps end if the log rolls or is
+   * closed. A step throws `corrupt`, or `disk_full` if no file descriptor is free.
+   */
+  checkNewestSegment(): Generator<number, void, void>;
+  /** Rewrites the damaged bytes of which the journal has a copy, and returns whether there were any. */
+  restoreFromJournal(): boolean;
   /**
    * Repairs a segment with entries from another replica, starting at `damage.first`. Their terms
    * must match `termAt`. Returns the range that is still missing. Once no entry is missing,

@@ -17,7 +17,7 @@ import {
 } from "../../protocol/mod.ts";
 import { backupRoutineIn } from "./findings/backup_findings.ts";
 import { hasClusterConflictIn } from "./findings/conflict_findings.ts";
-import { corruptGroupsIn } from "./findings/corruption_findings.ts";
+import { corruptGroupsIn, sinceMendMsIn } from "./findings/corruption_findings.ts";
 import { diskUsageIn } from "./reports/disk_reports.ts";
 import type { Contact, ReplicaLag } from "./evidence.ts";
 import { unprotectedGroupsIn } from "./findings/second_replica_findings.ts";
@@ -178,6 +178,7 @@ export function reportsIn(
     tls: tlsReportIn(families),
     hasClusterConflict: hasClusterConflictIn(families),
     corruptGroups: corruptGroupsIn(families),
+    sinceMendMs: sinceMendMsIn(families),
     copyStart: copyStartIn(families),
     unprotectedGroups: unprotectedGroupsIn(families),
     droppedLines: droppedLinesIn(families),

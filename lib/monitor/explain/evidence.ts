@@ -73,6 +73,8 @@ export interface Contact {
   readonly copyStart?: CopyStart | undefined;
   /** The Raft groups in whose logs the server has found corruption that cannot be repaired. */
   readonly corruptGroups?: readonly string[];
+  /** The time since the server last mended a damaged file by itself. */
+  readonly sinceMendMs?: number | undefined;
 }
 
 export interface TlsReport {

@@ -43,20 +43,14 @@ export function readLoneServer(manager: Disk): StoredCluster {
   return cluster;
 }
 
-/**
- * Throws the errors of {@link readLoneServer}, `data_directory_locked`, `disk_full` or `corrupt`.
- * `otherOwner` is the id of the server's user, if that is not the user of this process.
- */
-export async function recoverLoneServer(
-  manager: Disk,
-  otherOwner: number | null = null,
-): Promise<StoredCluster> {
+/** Throws the errors of {@link readLoneServer}, `data_directory_locked`, `disk_full` or `corrupt`. */
+export async function recoverLoneServer(manager: Disk): Promise<StoredCluster> {
   const lock = manager.lock(LOCK_FILE);
   try {
     const cluster = readLoneServer(manager);
     markAsCopied(manager);
     removeFilesAheadOfSegments(manager);
-    await salvageManagersLog(manager, lock, cluster, otherOwner);
+    await salvageManagersLog(manager, lock, cluster);
     return cluster;
   } finally {
     lock.release();
@@ -68,18 +62,11 @@ async function salvageManagersLog(
   disk: Disk,
   lock: DiskLock,
   { membership }: StoredCluster,
-  otherOwner: number | null,
 ): Promise<void> {
   const identity = readIdentity(disk)!;
   const [found] = compareGroups(disk, identity).intact;
   const logDir = { disk, directory: found.directory, identity: found.identity! };
   if (unlessCorrupt(() => new RecoveryPlanner(logDir, "opening").plan()) !== null) return;
-  if (otherOwner !== null) {
-    throw refusal(
-      "its manager's log must be copied, and the server's user could not read the new files. " +
-        `Run the command as that user, for example with \`sudo -u '#${otherOwner}'\``,
-    );
-  }
   const yieldNow = () => Promise.resolve();
   const { source, outcome } = await planSalvage(logDir, false, yieldNow, DEFAULT_LIMITS);
   if (outcome.lastIndex === 0 || outcome.droppedEntries > 0) {

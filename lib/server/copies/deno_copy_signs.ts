@@ -2,21 +2,14 @@
 
 import { existsSync } from "node:fs";
 import { join } from "@std/path";
-import { birthTimeOf, stampOf } from "../../base/platform/deno_file_stamps.ts";
-import {
-  IDENTITY_FILE,
-  JOURNAL_DIRECTORY,
-  RUN_FILE,
-} from "../../consensus/storage/directory/layout.ts";
+import { birthTimeOf, CREATION_MS, stampOf } from "../../base/platform/deno_file_stamps.ts";
+import { IDENTITY_FILE, JOURNAL_DIRECTORY } from "../../consensus/storage/directory/layout.ts";
 import type { CopySigns } from "./server_run.ts";
-
-/** A file is created and written within this time, unless its disk stalls. */
-const CREATION_MS = 100;
 
 /** `manager` and `brokers` are the paths of the data directories of one server. */
 export function systemCopySigns(manager: string, brokers: readonly string[]): CopySigns {
   return {
-    stampOfRunFile: () => stampOf(join(manager, RUN_FILE)),
+    stampOf: (name) => stampOf(join(manager, name)),
     hasCopiedJournal: () =>
       brokers.some((broker) => existsSync(join(broker, JOURNAL_DIRECTORY))) &&
       // A broker rewrites its identity for each new partition, perhaps a moment before it is copied.

@@ -6,7 +6,7 @@
 
 import * as t from "../../base/encoding/codec.ts";
 import { pack, unpack } from "../../base/encoding/msgpack.ts";
-import { RUN_FILE } from "../../consensus/storage/directory/layout.ts";
+import { RUN_FILE, TEMPORARY_SUFFIX } from "../../consensus/storage/directory/layout.ts";
 import { type Disk, tryWrite, withFile } from "../../consensus/storage/disks/disk.ts";
 import { encodeChecked, Magic, readChecked } from "../../consensus/storage/file_format.ts";
 import { unlessCorrupt } from "../../consensus/storage/recovery/corrupt_file.ts";
@@ -39,23 +39,38 @@ export function readRun(disk: Disk): RunRecord | null {
   return payload === null ? null : runRecord.decode(unpack(payload), RUN_FILE);
 }
 
+/** Returns the stamp of a file in the manager's directory. */
+type StampOf = (name: string) => FileStamp;
+
 /**
  * Replaces the file durably, and returns false if the disk is full. The old file is removed first, so
  * a crash or a full disk leaves no record at all, which is never taken for a copy.
  */
-export function writeRun(
-  disk: Disk,
-  content: Omit<RunRecord, "stamp">,
-  stampOfRunFile: () => FileStamp,
-): boolean {
+export function writeRun(disk: Disk, content: Omit<RunRecord, "stamp">, stampOf: StampOf): boolean {
   const isWritten = tryWrite(() => {
     disk.remove(RUN_FILE);
     withFile(disk, RUN_FILE, "create", (file) => {
-      const payload = pack(runRecord.encode({ ...content, stamp: stampOfRunFile() }));
-      file.writeAt(0, encodeChecked(Magic.run, 0, payload));
+      file.writeAt(0, encodeRun(content, stampOf(RUN_FILE)));
       file.syncNow();
     });
   });
   tryWrite(() => disk.syncDirectory(""));
   return isWritten;
+}
+
+/**
+ * Replaces the file with one that has a new stamp, unless the disk is full. Nothing is synced, because
+ * either file, or an empty one, is right after a power failure.
+ */
+export function renewRun(disk: Disk, content: Omit<RunRecord, "stamp">, stampOf: StampOf): void {
+  const name = RUN_FILE + TEMPORARY_SUFFIX;
+  tryWrite(() => {
+    disk.remove(name);
+    withFile(disk, name, "create", (file) => file.writeAt(0, encodeRun(content, stampOf(name))));
+    disk.rename(name, RUN_FILE);
+  });
+}
+
+function encodeRun(content: Omit<RunRecord, "stamp">, stamp: FileStamp): Uint8Array {
+  return encodeChecked(Magic.run, 0, pack(runRecord.encode({ ...content, stamp })));
 }

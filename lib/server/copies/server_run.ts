@@ -3,6 +3,7 @@
  * If so, it marks the directories of the manager and of all brokers, which then jump. See DESIGN.md.
  */
 
+import { every } from "../../base/async/periodic.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { levelOf } from "../../base/levels.ts";
 import type { Logger } from "../../base/logging/logger.ts";
@@ -12,19 +13,27 @@ import { shellWord } from "../../base/text/shell_words.ts";
 import type { Clock, Timer } from "../../base/time/clock.ts";
 import { isMarkedAsCopied, markAsCopied } from "../../consensus/storage/directory/copied_mark.ts";
 import { readIdentity } from "../../consensus/storage/directory/identity.ts";
-import { LOCK_FILE } from "../../consensus/storage/directory/layout.ts";
+import { LOCK_FILE, RUN_FILE } from "../../consensus/storage/directory/layout.ts";
 import type { Disk } from "../../consensus/storage/disks/disk.ts";
 import { isCorrupt, unlessCorrupt } from "../../consensus/storage/recovery/corrupt_file.ts";
 import { removeFilesAheadOfSegments } from "../../consensus/storage/recovery/torn_copy.ts";
 import { COPY_CONSEQUENCES, COPY_RISKS } from "../../protocol/cluster/copy_consequences.ts";
-import { type CopyRecord, type FileStamp, readRun, type RunRecord, writeRun } from "./run_file.ts";
+import {
+  type CopyRecord,
+  type FileStamp,
+  readRun,
+  renewRun,
+  type RunRecord,
+  writeRun,
+} from "./run_file.ts";
 import { type StartKind, startKindOf } from "./start_kind.ts";
 import { mayLackRunFile } from "../migrations/run_file.ts";
 import { readStoredCluster } from "./stored_cluster.ts";
 
 /** What the file system knows beyond the content of the files. */
 export interface CopySigns {
-  stampOfRunFile(): FileStamp;
+  /** Returns the stamp of a file in the manager's directory. */
+  stampOf(name: string): FileStamp;
   /**
    * Returns whether a broker has a journal, which a clean stop removes, and some identity file was
    * born after its last change.
@@ -45,13 +54,23 @@ export interface ServerRunOptions {
   readonly logger: Logger;
 }
 
-const WRITE_RETRY_MS = 10_000;
+interface RunningServer {
+  /** Returns a number that grows whenever this process stores something. */
+  readonly countSyncs: () => number;
+  /** Is called if the manager's directory has been removed, or its disk has failed. */
+  readonly onFatal: (error: unknown) => void;
+}
+
+/** `rsync` compares the times of files in whole seconds. */
+const RENEWAL_MS = 1_000;
+/** An idle process renews the file only this often, which covers the writes of its other cores. */
+const IDLE_RENEWAL_MS = 10_000;
 
 export class ServerRun {
   private kind: StartKind = "unknown";
   private lastCopy: CopyRecord | null = null;
   private isCopy = false;
-  private writeTimer: Timer | null = null;
+  private renewalTimer: Timer | null = null;
 
   /**
    * Call it before any directory of the server is opened. It changes files only in a copy. Throws
@@ -72,7 +91,9 @@ export class ServerRun {
     const { manager, signs, joinsOthers, clock, logger } = this.options;
     const last = readRun(manager);
     this.lastCopy = last?.lastCopy ?? null;
-    if (last !== null) this.kind = startKindOf(last, signs.stampOfRunFile());
+    if (last !== null) this.kind = startKindOf(last, signs.stampOf(RUN_FILE));
+    // A power failure may take the content of a file that has just been renewed.
+    else if (manager.exists(RUN_FILE)) this.kind = "crash";
     if (isMarkedAsCopied(manager)) return this.prepareJump();
     const hasOldSign = mayLackRunFile(storedLevel) && signs.hasCopiedJournal();
     if (!(this.kind === "copy" || this.kind === "possible_copy" || hasOldSign)) return;
@@ -123,9 +144,12 @@ export class ServerRun {
     return new TrilogError("corrupt", `${thrown.message}. ${remedy}`, { cause: thrown });
   }
 
-  /** Records that the server runs. Call it once the server has started, and before it answers. */
-  begin(hasOtherManagers: boolean): void {
-    this.recordRunning();
+  /**
+   * Records that the server runs. Call it once the server has started, and before it answers.
+   */
+  begin(hasOtherManagers: boolean, server: RunningServer): void {
+    this.write("running");
+    this.renewAfterWrites(server);
     if (this.isCopy || hasOtherManagers || (this.kind !== "crash" && this.kind !== "move")) return;
     const event = this.kind === "move"
       ? "the data directory has moved"
@@ -139,7 +163,7 @@ export class ServerRun {
 
   /** Records a clean stop. Call it when the brokers have stopped, while the manager has its lock. */
   end(): void {
-    this.writeTimer?.cancel();
+    this.renewalTimer?.cancel();
     this.write("stopped");
   }
 
@@ -150,13 +174,25 @@ export class ServerRun {
     return [labelledMetric("trilog_since_copy_start_seconds", [[[state], seconds]])];
   }
 
-  private recordRunning(): void {
-    if (this.write("running")) return;
-    this.writeTimer = this.options.clock.after(WRITE_RETRY_MS, () => this.recordRunning());
+  /** A copy's record then differs from the file over which a tool writes it, or which it would skip. */
+  private renewAfterWrites({ countSyncs, onFatal }: RunningServer): void {
+    const { manager, signs, clock } = this.options;
+    let last = { atMs: clock.monotonicMs(), syncs: -1 };
+    this.renewalTimer = every(clock, RENEWAL_MS, () => {
+      const now = { atMs: clock.monotonicMs(), syncs: countSyncs() };
+      if (now.syncs === last.syncs && now.atMs - last.atMs < IDLE_RENEWAL_MS) return;
+      last = now;
+      try {
+        renewRun(manager, { state: "running", lastCopy: this.lastCopy }, signs.stampOf);
+      } catch (thrown) {
+        this.renewalTimer?.cancel();
+        onFatal(thrown);
+      }
+    });
   }
 
-  private write(state: RunRecord["state"]): boolean {
+  private write(state: RunRecord["state"]): void {
     const { manager, signs } = this.options;
-    return writeRun(manager, { state, lastCopy: this.lastCopy }, () => signs.stampOfRunFile());
+    writeRun(manager, { state, lastCopy: this.lastCopy }, signs.stampOf);
   }
 }

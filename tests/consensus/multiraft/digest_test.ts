@@ -60,10 +60,16 @@ class Side {
       caughtUpMembers: () => ["b"],
       membership: { nodes: { a: {}, b: {} } },
     };
-    const store = { mark: () => true };
     const times = { lastActiveMs: 0, awakeSinceMs: 0 };
     const others = { step: () => {}, divergence: { sendLogEndChecksum: () => {} } };
-    return { group, raft, store, quiescent: false, ...times, ...others } as unknown as Replica;
+    return {
+      group,
+      raft,
+      mark: () => true,
+      quiescent: false,
+      ...times,
+      ...others,
+    } as unknown as Replica;
   }
 
   get(group: string): Replica {

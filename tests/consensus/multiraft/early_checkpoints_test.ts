@@ -200,9 +200,17 @@ async function withLogs(sizes: Record<string, number>) {
 
 const LOGS = { short: 300, medium: 4 * KIB, long: 12 * KIB, other: 2 * KIB };
 
-Deno.test("a stop takes checkpoints of all logs but the short ones", async () => {
+Deno.test("a stop takes checkpoints of all logs that have no other replica", async () => {
   const { stopWithin } = await withLogs(LOGS);
-  assertEquals(await stopWithin(2_000), ["medium", "long", "other"]);
+  assertEquals(await stopWithin(2_000), ["short", "medium", "long", "other"]);
+});
+
+Deno.test("a stop takes no checkpoint of a short log that has other replicas", async () => {
+  for (const [bytes, isSkipped] of [[1, true], [4 * KIB, false]]) {
+    const { cluster, leader, replica } = await start(3);
+    await cluster.put(leader, "x".repeat(bytes));
+    assertEquals(new StopCheckpoints([replica()], leader.clock, 2_000).isEmpty, isSkipped);
+  }
 });
 
 Deno.test("a stop that runs out of time has finished the longest log, and drops the others", async () => {

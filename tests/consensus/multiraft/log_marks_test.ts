@@ -11,7 +11,7 @@ Deno.test("active logs are marked one after another, at most a hundred per secon
   const marked = new Map<number, number>();
   const replicas = Array.from({ length: 250 }, (_, number) => {
     const mark = () => marked.set(number, (marked.get(number) ?? 0) + 1);
-    return { store: { mark } } as unknown as Replica;
+    return { mark } as unknown as Replica;
   });
   const active = new Set(replicas);
   const marks = new LogMarks(active, 10);
@@ -34,7 +34,7 @@ Deno.test("requested marks are paced while requests continue, but none waits for
   const unmarked = new Set<Replica>();
   const request = (count: number, nowMs: number) => {
     for (let at = 0; at < count; at += 1) {
-      const replica = { store: { mark: () => unmarked.delete(replica) } } as unknown as Replica;
+      const replica = { mark: () => unmarked.delete(replica) } as unknown as Replica;
       unmarked.add(replica);
       marks.request(replica, nowMs);
     }
@@ -54,7 +54,7 @@ Deno.test("a log that requests many marks gets one per second, and one after its
   const marks = new LogMarks(new Set(), 10);
   const markedAtMs: number[] = [];
   let nowMs = 0;
-  const replica = { store: { mark: () => markedAtMs.push(nowMs) } } as unknown as Replica;
+  const replica = { mark: () => markedAtMs.push(nowMs) } as unknown as Replica;
   for (; nowMs < 6_000; nowMs += 10) {
     if (nowMs <= 2_500 && nowMs % 100 === 0) marks.request(replica, nowMs);
     marks.tick(nowMs);
@@ -66,7 +66,7 @@ Deno.test("a mark that was skipped is retried once per second until it is writte
   const marks = new LogMarks(new Set(), 10);
   const attempts: number[] = [];
   let nowMs = 0;
-  const replica = { store: { mark: () => attempts.push(nowMs) > 2 } } as unknown as Replica;
+  const replica = { mark: () => attempts.push(nowMs) > 2 } as unknown as Replica;
   marks.request(replica, nowMs);
   for (; nowMs < 10_000; nowMs += 10) marks.tick(nowMs);
   assertEquals(attempts, [0, 1_000, 2_000]);

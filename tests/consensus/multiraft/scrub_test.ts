@@ -10,8 +10,8 @@ import { VirtualClock } from "../../support/virtual_time.ts";
 Deno.test("a log that grows faster than it is scrubbed does not starve the other logs", async () => {
   const clock = new VirtualClock();
   const reads: string[] = [];
-  const replicaOf = (group: string, activeSegment: () => number) => {
-    const store = { firstIndex: () => 1, segmentStarts: () => [{ first: activeSegment() }] };
+  const replicaOf = (group: string, endIndex: () => number) => {
+    const store = { firstIndex: () => 1, lastIndex: () => endIndex() - 1 };
     const read = (index: number) => (reads.push(`${group} ${index}`), [{ index }]);
     return [
       group,
@@ -29,7 +29,7 @@ Deno.test("a log that grows faster than it is scrubbed does not starve the other
     replicaOf("quiet", () => 2),
   ]);
   const context = { clock } as unknown as ReplicaContext<Replica>;
-  new Scrubber(context, groups, DEFAULT_SCRUB_OPTIONS, () => false).scheduleStep();
+  new Scrubber(context, groups, DEFAULT_SCRUB_OPTIONS, () => false).start();
   await clock.settle(sleep(clock, 2_000));
   assertEquals(reads, ["busy 1", "busy 2", "quiet 1"]);
 });

@@ -146,6 +146,10 @@ export class JournalDisk implements Disk {
     return [...new Set(names.map((name) => name.slice(prefix.length).split("/")[0]))].sort();
   }
 
+  inodeOf(path: string): object | null {
+    return this.names.get(path) ?? null;
+  }
+
   exists(path: string): boolean {
     return this.under(path).length > 0;
   }
@@ -225,6 +229,10 @@ class JournalFile implements DiskFile {
 
   size(): number {
     return this.node.bytes.length;
+  }
+
+  inode(): object {
+    return this.node;
   }
 
   readAt(position: number, into: Uint8Array): number {

@@ -36,7 +36,7 @@ export class CopiedServer {
     server.cluster = await VirtualCluster.start(seed, options, undefined, ({ deployment }) => {
       server.machine = deployment.brokers[0] as ServerMachine;
       server.machine.copySigns = {
-        stampOfRunFile: () => server.stamp(),
+        stampOf: (name) => server.stamp(`manager/${name}`),
         hasCopiedJournal: () => false,
       };
       deployment.handleExit = (machine, error) => {
@@ -47,8 +47,8 @@ export class CopiedServer {
     return server;
   }
 
-  private stamp() {
-    const inode = this.machine.disk.inodeOf(RUN)!;
+  private stamp(path = RUN) {
+    const inode = this.machine.disk.inodeOf(path)!;
     if (!this.births.has(inode)) this.births.set(inode, ++this.counter);
     return { bornAtMs: this.births.get(inode)!, inode: "1", isReliable: this.isReliable };
   }
@@ -88,8 +88,8 @@ export class CopiedServer {
     };
   }
 
-  recover(otherOwner: number | null = null): Promise<unknown> {
-    return recoverLoneServer(new BlockingDisk(subDisk(this.machine.disk, "manager")), otherOwner);
+  recover(): Promise<unknown> {
+    return recoverLoneServer(new BlockingDisk(subDisk(this.machine.disk, "manager")));
   }
 
   /** Starts the server, and applies the remedy if it refuses. Returns whether it has needed that. */

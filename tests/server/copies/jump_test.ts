@@ -198,7 +198,6 @@ Deno.test("recover salvages a managers' log whose oldest files vanished during t
   assert(snapshots.length > 1);
   files.delete(snapshots[0]);
   server.unpack(files);
-  await assertRejects(() => server.recover(999), Error, "sudo -u '#999'");
   assert(await server.startWithRemedy());
   await server.untilReady();
   await server.assertWorks();

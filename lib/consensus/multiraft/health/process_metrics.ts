@@ -22,7 +22,9 @@ export function processMetricFamilies(process: ServerProcess): MetricFamily[] {
   const lags: Series<[string, string]>[] = [];
   const unconfirmed: Series<[string, string]>[] = [];
   const corrupt: Series<[string]>[] = [];
+  let mendedAtMs = -Infinity;
   for (const replica of host.replicas()) {
+    mendedAtMs = Math.max(mendedAtMs, replica.repair.mendedAtMs ?? -Infinity);
     if (
       replica.corruptIndexes.size > 0 &&
       Math.max(...replica.corruptIndexes) >= replica.store.firstIndex()
@@ -43,6 +45,7 @@ export function processMetricFamilies(process: ServerProcess): MetricFamily[] {
   }
   const freeBytes = options.disk.freeBytes();
   const { syncTimes } = options;
+  const sinceMendMs = options.clock.monotonicMs() - mendedAtMs;
   return [
     labelledMetric("trilog_build_info", [[[VERSION], 1]]),
     ...freeBytes === null ? [] : [metric("trilog_disk_free_bytes", freeBytes)],
@@ -50,6 +53,9 @@ export function processMetricFamilies(process: ServerProcess): MetricFamily[] {
     labelledMetric("trilog_replica_behind_entries", lags),
     labelledMetric("trilog_replica_unconfirmed", unconfirmed),
     labelledMetric("trilog_replica_corrupt", corrupt),
+    ...sinceMendMs === Infinity
+      ? []
+      : [metric("trilog_since_mended_damage_seconds", sinceMendMs / 1_000)],
     ...syncTimes === undefined ? [] : [metric("trilog_disk_sync_seconds", syncTimes)],
     ...process.fitness?.metricFamilies() ?? [],
     metric("trilog_groups", totals.groups),

@@ -502,7 +502,7 @@ export class HeartbeatCoalescer {
   }
 
   private setQuiescent(replica: Replica): void {
-    if (replica.staysQuiescent || !replica.store.mark()) this.context.requestMark(replica);
+    if (replica.staysQuiescent || !replica.mark()) this.context.requestMark(replica);
     replica.quiescent = true;
     this.context.deactivate(replica);
   }

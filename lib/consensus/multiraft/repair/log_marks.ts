@@ -1,5 +1,5 @@
 /**
- * This module calls `LogStore.mark` on the log of each active group once per second, but on at most
+ * This module calls `Replica.mark` for the log of each active group once per second, but on at most
  * about a hundred logs per second. A "mark" records how far the log has been synced. Writing a mark
  * opens and writes a file, which costs as much as a small batch of messages. An idle group marks
  * its log once, when it stops its timers ("quiesces"). A group that can be written without waking
@@ -70,7 +70,7 @@ export class LogMarks {
     }
     const count = Math.ceil(this.perSecond * intervalMs / MARK_INTERVAL_MS);
     for (const replica of this.waiting.splice(0, count)) {
-      if (this.active.has(replica)) replica.store.mark();
+      if (this.active.has(replica)) replica.mark();
     }
   }
 
@@ -91,7 +91,7 @@ export class LogMarks {
       if (allowed < 0.5 && nowMs - sinceMs < MAX_REQUEST_DELAY_MS) return;
       allowed -= 1;
       this.requested.delete(replica);
-      this.recent.set(replica, { atMs: nowMs, isRequestedAgain: !replica.store.mark() });
+      this.recent.set(replica, { atMs: nowMs, isRequestedAgain: !replica.mark() });
     }
   }
 }

@@ -55,6 +55,7 @@ import type { Logger } from "../../../base/logging/logger.ts";
 import { quorumVote } from "../../raft/quorum.ts";
 import type { Entry, Index, ReplicaId } from "../../raft/types.ts";
 import { isCorrupt } from "../../storage/recovery/corrupt_file.ts";
+import { RESTORED_FROM_JOURNAL } from "../../storage/journal/journal_copies.ts";
 import { isDiskFull } from "../../storage/disks/disk.ts";
 import type { Damage, EntryLog, LogSegments, RepairableLog } from "../../storage/store.ts";
 import type { Checkpoints } from "../snapshots/checkpoints.ts";
@@ -85,6 +86,8 @@ interface RepairableReplica extends GroupMember, TransferableLeader {
 }
 
 export class LogRepair<HostedReplica extends RepairableReplica> {
+  /** The monotonic time at which damage was last mended without another member, or null. */
+  mendedAtMs: number | null = null;
   private damage: Damage | null = null;
   /** The index of a failed read, while the extent of the corruption is still unknown. */
   private unreadableIndex: Index | null = null;
@@ -120,7 +123,7 @@ export class LogRepair<HostedReplica extends RepairableReplica> {
   /**
    * Reads entries from index `from`, like `store.read`. If they are corrupt, this starts a repair,
    * returns null, and calls `onRepaired` when the repair is done. Throws `corrupt` if the group has no
-   * other member, and `shutting_down` if the replica is closed.
+   * other member and the journal has no copy, and `shutting_down` if the replica is closed.
    */
   read(from: Index, maxBytes: number, onRepaired?: () => void, isStrict?: boolean): Entry[] | null {
     if (this.closed) {
@@ -130,12 +133,29 @@ export class LogRepair<HostedReplica extends RepairableReplica> {
     try {
       return this.store.read(from, maxBytes, isStrict);
     } catch (thrown) {
-      if (!isCorrupt(thrown) || this.otherMembers().length === 0) throw thrown;
+      if (!isCorrupt(thrown)) throw thrown;
+      if (this.isOnlyReplica) {
+        if (!this.restoreFromJournal(thrown)) throw thrown;
+        return this.store.read(from, maxBytes, isStrict);
+      }
       if (onRepaired !== undefined) this.repairListeners.push(onRepaired);
       this.hasFailedRead = true;
       this.begin(from, thrown);
       return null;
     }
+  }
+
+  /** Whether the group has no other member, from which anything could be repaired. */
+  get isOnlyReplica(): boolean {
+    return this.otherMembers().length === 0;
+  }
+
+  /** Returns whether the journal had a copy of any damaged bytes, which are then intact again. */
+  restoreFromJournal({ message: reason }: TrilogError): boolean {
+    if (!this.store.restoreFromJournal()) return false;
+    this.mendedAtMs = this.context.clock.monotonicMs();
+    this.logger.warn(RESTORED_FROM_JOURNAL, { reason });
+    return true;
   }
 
   /** Stops the repair because the replica is closed. */

@@ -223,6 +223,11 @@ export class Checkpoints {
     this.writeTurn = null;
   }
 
+  /** Whether a checkpoint makes the log before it unnecessary, unlike that of a log of messages. */
+  get holdsOnlyState(): boolean {
+    return this.options.compaction === "previous";
+  }
+
   /** Whether a segment has been started whose preceding entries are not all applied yet. */
   get awaitsEntries(): boolean {
     return this.dueSegmentStarts.length > 0;
@@ -306,11 +311,17 @@ export class Checkpoints {
     try {
       return read();
     } catch (error) {
-      if (!isCorrupt(error) || this.isBase(meta)) throw error;
-      this.logger.warn("removing a corrupt checkpoint", { index: meta.last.index });
-      this.remove(meta);
+      if (!isCorrupt(error) || !this.removeCorrupt(meta)) throw error;
       return null;
     }
+  }
+
+  /** Removes a corrupt checkpoint, so that it never becomes the base. Returns false if it is the base. */
+  removeCorrupt(meta: SnapshotMeta): boolean {
+    if (this.isBase(meta)) return false;
+    this.logger.warn("removing a corrupt checkpoint", { index: meta.last.index });
+    this.remove(meta);
+    return true;
   }
 
   /** Whether this checkpoint could be the base after a crash. */
@@ -459,7 +470,8 @@ export class Checkpoints {
     return new Promise((resume) => this.incomplete = { isComplete, resume });
   }
 
-  private endWait(): void {
+  /** Lets a checkpoint be stored although it is not complete. */
+  endWait(): void {
     this.incomplete?.resume();
     this.incomplete = null;
   }
@@ -627,7 +639,14 @@ export class Checkpoints {
     if (this.options.compaction === "manual") return;
     if (this.keepsOnlyNewest()) return void this.trimIfCovered(this.last.index);
     const previous = this.previous();
-    if (previous !== undefined) this.trimTo(previous);
+    if (previous !== undefined && this.mayBecomeBase(previous)) this.trimTo(previous);
+  }
+
+  /** A log does not open if the header of its base is corrupt, even if a newer checkpoint is intact. */
+  private mayBecomeBase(meta: SnapshotMeta): boolean {
+    if (this.isBase(meta)) return true;
+    const open = () => this.store.openSnapshot(meta.last.index)?.close();
+    return unlessFull(() => this.unlessCorrupt(meta, open) !== null, () => false);
   }
 
   /** Starts the trim that should have followed the newest checkpoint, unless it has been recorded. */

@@ -118,10 +118,15 @@ export class EarlyCheckpoints {
       .then(() => this.isStopped || pacer.enqueue(this.roll));
   }
 
+  /** Whether a stop can start a checkpoint without harm. */
+  get mayRollForStop(): boolean {
+    return this.mayRoll() && !this.options.hasBackdatedEntries();
+  }
+
   /** The bytes that a checkpoint at a stop would save the next start, or 0 if it is not worth it. */
   get bytesSavedByStop(): number {
-    const { checkpoints, minLogBytes, hasBackdatedEntries } = this.options;
-    if (!this.mayRoll() || hasBackdatedEntries()) return 0;
+    const { checkpoints, minLogBytes } = this.options;
+    if (!this.mayRollForStop) return 0;
     const bytes = checkpoints.replayedBytes + (this.hasShrunk() ? checkpoints.newestBytes : 0);
     const minBytes = Math.max(
       STOP_FRACTION * minLogBytes,

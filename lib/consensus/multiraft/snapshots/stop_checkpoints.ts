@@ -1,6 +1,7 @@
 /**
- * A clean stop takes checkpoints of the logs that the next start would otherwise replay. It spends
- * a bounded time on them, and closing a replica drops its unfinished checkpoint.
+ * A clean stop takes checkpoints of the logs that the next start would otherwise replay, and of
+ * those without another replica, whose state in memory may be the only intact copy. It spends a bounded
+ * time on them, and closing a replica drops its unfinished checkpoint.
  */
 
 import { type Clock, sleep } from "../../../base/time/clock.ts";
@@ -8,6 +9,8 @@ import type { Replica } from "../replica.ts";
 
 /** The fraction of the time in which logs are rolled. It delays the transfer of leaderships. */
 const PREPARATION_FRACTION = 1 / 4;
+/** The fraction of the time after which no log of messages is rolled, because there may be thousands. */
+const MESSAGES_FRACTION = 1 / 16;
 /** The fraction of the time for which a follower waits for the entries that its checkpoint needs. */
 const FOLLOWER_FRACTION = 1 / 2;
 const POLL_MS = 2;
@@ -17,19 +20,30 @@ export class StopCheckpoints {
   private readonly replicas: Replica[] = [];
   private readonly startMs: number;
 
-  /** Rolls the longest logs first. Their states are written during {@link finish}. */
+  /**
+   * Rolls the logs that hold only a state before those of messages, and the longest first. The states
+   * are written during {@link finish}.
+   */
   constructor(
     replicas: Iterable<Replica>,
     private readonly clock: Clock,
     private readonly timeoutMs: number,
   ) {
     this.startMs = clock.monotonicMs();
-    const logs = [...replicas].filter(({ earlyCheckpoints }) => earlyCheckpoints !== null)
-      .map((replica) => ({ replica, bytes: replica.earlyCheckpoints!.bytesSavedByStop }))
+    const logs = [...replicas].map((replica) => ({ replica, bytes: bytesToCover(replica) }))
       .sort((left, right) => right.bytes - left.bytes);
-    for (const { replica, bytes } of logs) {
-      replica.earlyCheckpoints!.stop();
-      if (bytes === 0 || this.preparationLeftMs <= 0) continue;
+    for (const { replica } of logs) replica.earlyCheckpoints?.stop();
+    const due = logs.filter(({ bytes }) => bytes > 0).map(({ replica }) => replica);
+    const holdsOnlyState = ({ checkpoints }: Replica) => checkpoints.holdsOnlyState;
+    this.roll(due.filter(holdsOnlyState), this.preparationLeftMs);
+    const messagesMs = Math.min(MESSAGES_FRACTION * timeoutMs, this.preparationLeftMs);
+    this.roll(due.filter((replica) => !holdsOnlyState(replica)), messagesMs);
+  }
+
+  private roll(replicas: readonly Replica[], durationMs: number): void {
+    const endMs = this.clock.monotonicMs() + durationMs;
+    for (const replica of replicas) {
+      if (this.clock.monotonicMs() >= endMs) return;
       if (replica.checkpointForStop()) this.replicas.push(replica);
     }
   }
@@ -67,4 +81,16 @@ export class StopCheckpoints {
   private leftMs(fraction: number): number {
     return this.startMs + fraction * this.timeoutMs - this.clock.monotonicMs();
   }
+}
+
+/** Returns the size of the log that a checkpoint at the stop would cover, or 0 if none is due. */
+function bytesToCover({ earlyCheckpoints, checkpoints, repair, applied }: Replica): number {
+  const savedBytes = earlyCheckpoints?.bytesSavedByStop ?? 0;
+  // Each start appends a no-op, for which an idle log must not get another segment.
+  const isOnlyCopy = repair.isOnlyReplica && applied.lastCommandIndex > checkpoints.newestIndex;
+  // An owner that defers checkpoints also takes the last one itself.
+  const mayRoll = earlyCheckpoints?.mayRollForStop ??
+    (!checkpoints.isPaused && !checkpoints.isShortOfSpace() &&
+      checkpoints.isDeferred === undefined);
+  return isOnlyCopy && mayRoll ? Math.max(savedBytes, checkpoints.replayedBytes) : savedBytes;
 }

@@ -12,12 +12,17 @@
 
 import { toTrilogError, TrilogError } from "../../../base/errors.ts";
 
+/** A value that is equal for an open file and for the path that names it. */
+export type Inode = number | object;
+
 export interface Disk {
   /** Creates a directory and its parents, unless they exist. Nothing is synced. */
   makeDirectory(path: string): void;
   /** Returns the sorted names in a directory, or an empty list if it does not exist. */
   list(path: string): string[];
   exists(path: string): boolean;
+  /** Returns null if there is no such file. */
+  inodeOf(path: string): Inode | null;
   /** Removes a file, or a directory with its contents. A missing path is not an error. */
   remove(path: string): void;
   /** Atomically replaces `to`. The rename is durable after `syncDirectory` on both directories. */
@@ -43,6 +48,7 @@ export interface SharedSpare {
 
 export interface DiskFile {
   size(): number;
+  inode(): Inode;
   /**
    * Fills `into` from `position` and returns the number of bytes read, which is lower only at the
    * end of the file.
@@ -63,6 +69,11 @@ export interface DiskFile {
   flushBuffer?(): void;
   /** Syncs the bytes that are durable only in the journal. Only journaled segments have this method. */
   releaseJournal?(): Promise<void>;
+  /**
+   * Rewrites the bytes of this segment's log that differ from their copies in the journal, and returns
+   * whether there were any. Only journaled segments have this method.
+   */
+  restoreFromJournal?(): boolean;
   truncate(size: number): void;
   /** Resolves when all writes made before the call are durable. A failure is `disk_failed`. */
   sync(): Promise<void>;
@@ -94,6 +105,13 @@ export function withFile<T>(
   } finally {
     file.close();
   }
+}
+
+/** Returns whether `path` still names an open file, which another program may have deleted or replaced. */
+export function isInPlace(disk: Disk, path: string, file: DiskFile): boolean {
+  const inode = disk.inodeOf(path);
+  // The file cannot be asked while no descriptor is free.
+  return inode !== null && unlessFull(() => file.inode(), () => inode) === inode;
 }
 
 export function isDiskFull(thrown: unknown): thrown is TrilogError {

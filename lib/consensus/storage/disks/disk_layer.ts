@@ -3,7 +3,7 @@
  * call.
  */
 
-import type { Disk, DiskFile, DiskLock, SharedSpare } from "./disk.ts";
+import type { Disk, DiskFile, DiskLock, Inode, SharedSpare } from "./disk.ts";
 
 export class DiskLayer implements Disk {
   constructor(protected readonly disk: Disk) {}
@@ -18,6 +18,10 @@ export class DiskLayer implements Disk {
 
   exists(path: string): boolean {
     return this.disk.exists(path);
+  }
+
+  inodeOf(path: string): Inode | null {
+    return this.disk.inodeOf(path);
   }
 
   remove(path: string): void {
@@ -58,6 +62,10 @@ export class FileLayer implements DiskFile {
 
   size(): number {
     return this.file.size();
+  }
+
+  inode(): Inode {
+    return this.file.inode();
   }
 
   readAt(position: number, into: Uint8Array): number {

@@ -15,6 +15,7 @@ import {
   type DiskFile,
   type DiskLock,
   FailedSyncError,
+  type Inode,
   NoDescriptorError,
 } from "./disk.ts";
 import { DiskLayer } from "./disk_layer.ts";
@@ -229,6 +230,10 @@ class PooledFile implements DiskFile {
 
   size(): number {
     return this.ensureOpen().size();
+  }
+
+  inode(): Inode {
+    return this.ensureOpen().inode();
   }
 
   readAt(position: number, into: Uint8Array): number {

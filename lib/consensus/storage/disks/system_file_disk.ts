@@ -113,6 +113,17 @@ export class FileDisk implements Disk {
     return existsSync(this.resolve(path));
   }
 
+  inodeOf(path: string): number | null {
+    return attempt("examine", path, () => {
+      try {
+        return this.system.inodeOf(this.resolve(path));
+      } catch (thrown) {
+        if (isMissing(thrown)) return null;
+        throw thrown;
+      }
+    });
+  }
+
   remove(path: string): void {
     if (!this.exists(path)) return;
     attempt("remove", path, () => {
@@ -275,6 +286,10 @@ class OpenFile implements DiskFile {
 
   size(): number {
     return attempt("measure", this.path, () => this.file.size());
+  }
+
+  inode(): number {
+    return attempt("examine", this.path, () => this.file.inode());
   }
 
   readAt(position: number, into: Uint8Array): number {

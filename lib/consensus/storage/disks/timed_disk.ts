@@ -21,6 +21,8 @@ interface RunningSync {
 export class SyncTimes extends Histogram {
   /** The total time for which slow syncs have blocked the process. */
   blockedMs = 0;
+  /** The number of syncs that have ended. */
+  ended = 0;
   /** The syncs in progress, oldest first. */
   private readonly running: RunningSync[] = [];
   private slowMs = 0;
@@ -47,6 +49,7 @@ export class SyncTimes extends Histogram {
     }
     if (this.running.at(-1) === sync) this.running.pop();
     else this.running.splice(this.running.indexOf(sync), 1);
+    this.ended += 1;
     this.observeMs(durationMs);
   }
 

@@ -22,11 +22,11 @@
  * (start_count.ts).
  */
 
-import { concatBytes } from "../../../base/encoding/bytes.ts";
 import { removeCreationRecords, restoreReplica, unsyncedReplicas } from "./creation_records.ts";
 import { DeferredSyncs } from "../disks/deferred_syncs.ts";
 import { type Disk, type DiskFile, FileInUseError, unlessFull } from "../disks/disk.ts";
 import type { JournaledWrite, Row } from "./journal_batch.ts";
+import { BUFFERED_BYTES, joinedWrites } from "./journal_copies.ts";
 import { readJournal } from "./journal_reader.ts";
 import type { StoredGroup } from "../directory/groups.ts";
 import {
@@ -45,8 +45,6 @@ import type { GroupIdentity, LogDirectory } from "../store.ts";
 import { readSyncMark, SyncMarkFile } from "../recovery/sync_mark.ts";
 import type { Start } from "../directory/start_count.ts";
 
-/** The number of bytes that are buffered before they are written. */
-const BUFFERED_BYTES = 16 * 1024 * 1024;
 /** The number of segments that are synced concurrently. */
 const CONCURRENT_SYNCS = 128;
 
@@ -170,15 +168,13 @@ class ReplayedSegment {
     this.hasCorruption = true;
   }
 
-  /** Writes the buffered parts, merging adjacent parts into one write. */
+  /** Writes the buffered parts. */
   write(): void {
     const { parts } = this;
     this.parts = [];
-    for (let from = 0, to = 1; from < parts.length; from = to, to += 1) {
-      while (to < parts.length && follows(parts[to], parts[to - 1])) to += 1;
-      const bytes = concatBytes(parts.slice(from, to).map((part) => part.bytes));
+    for (const { position, bytes } of joinedWrites(parts)) {
       const reserve = new Reserve(this.logDir.disk, this.logDir.directory);
-      reserve.use(() => this.open().writeAt(parts[from].position, bytes));
+      reserve.use(() => this.open().writeAt(position, bytes));
     }
   }
 
@@ -216,8 +212,4 @@ class ReplayedSegment {
       if (this.hasCorruption) mark.sync();
     });
   }
-}
-
-function follows(part: JournaledWrite, before: JournaledWrite): boolean {
-  return part.position === before.position + before.length;
 }

@@ -22,7 +22,7 @@
  */
 
 import type { Clock } from "../../../base/time/clock.ts";
-import { type Disk, type DiskFile, isDiskFull, tryWrite } from "../disks/disk.ts";
+import { type Disk, type DiskFile, isDiskFull, isInPlace, tryWrite } from "../disks/disk.ts";
 import { Magic, preamble } from "../file_format.ts";
 import {
   BatchWriter,
@@ -177,6 +177,13 @@ export class JournalRing {
     this.number = number;
     this.position += batch.length;
     return file;
+  }
+
+  /** Whether no other program has deleted or replaced one of the files. */
+  get isInPlace(): boolean {
+    return this.files.every((entry, at) =>
+      entry === null || isInPlace(this.disk, journalFile(at + 1), entry.file)
+    );
   }
 
   close(): void {

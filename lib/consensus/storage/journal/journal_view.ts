@@ -6,6 +6,7 @@
 
 import { TrilogError } from "../../../base/errors.ts";
 import {
+  collectFault,
   CorruptFileError,
   type Fault,
   isSameFault,
@@ -16,6 +17,7 @@ import { unsyncedReplicas } from "./creation_records.ts";
 import { type Disk, type DiskFile, withFile } from "../disks/disk.ts";
 import { readIdentity } from "../directory/identity.ts";
 import type { JournaledWrite, Row } from "./journal_batch.ts";
+import { firstDifference, joinedWrites } from "./journal_copies.ts";
 import { readJournal } from "./journal_reader.ts";
 import {
   creationMarker,
@@ -23,6 +25,8 @@ import {
   parseSegmentPath,
   segmentPath,
 } from "../directory/layout.ts";
+import { listGroups } from "../directory/groups.ts";
+import { readSyncMark } from "../recovery/sync_mark.ts";
 import { listSegments } from "../recovery/segment_chain.ts";
 import { lastStart, type Start } from "../directory/start_count.ts";
 
@@ -109,6 +113,34 @@ function findFaults(disk: Disk, start: Start): Fault[] {
 }
 
 /**
+ * Returns the damage that {@link withJournal} hides, as harmless faults. Bytes beyond a sync mark may
+ * still be in a write buffer, and are not compared.
+ */
+export function faultsUnderJournal(disk: Disk): Fault[] {
+  const groups = new Map(listGroups(disk).map((group) => [group.number, group]));
+  return [...inspectJournal(disk)?.segments ?? []].flatMap(([path, parts]) => {
+    const { directory, identity } = groups.get(parts[0].directory) ?? {};
+    if (directory === undefined || !identity) return [];
+    // The inspection of the group reports unreadable files, and a running process may remove them.
+    const offset = collectFault([], path, () => {
+      const mark = readSyncMark({ disk, directory, identity });
+      const markedBytes = mark?.segment === parts[0].segment ? mark.bytes : 0;
+      const marked = parts.filter(({ position, length }) => position + length <= markedBytes);
+      return withFile(
+        disk,
+        path,
+        "read",
+        (file) =>
+          joinedWrites(marked).map((copy) => firstDifference(file, copy)).find((at) => at !== null),
+      );
+    }) ?? null;
+    if (offset === null || newestSegment(disk, parts[0].directory) !== path) return [];
+    const reason = "the bytes there are wrong, but the server restores them from its journal";
+    return [toFault(new CorruptFileError(path, offset, reason), path, true)];
+  });
+}
+
+/**
  * Returns the path of a group's newest segment, which is the only one that needs the journal, or
  * null.
  */
@@ -170,6 +202,7 @@ const refuseChange = (): never => {
 };
 const EMPTY_FILE: DiskFile = {
   size: () => 0,
+  inode: () => 0,
   readAt: () => 0,
   writeAt: refuseChange,
   truncate: refuseChange,

@@ -18,10 +18,11 @@ import { appended, NO_ITEMS } from "../../../base/collections/short_lists.ts";
 import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { type Clock, sleep } from "../../../base/time/clock.ts";
 import { TrilogError } from "../../../base/errors.ts";
-import { type Disk, type DiskFile, isDiskFull, tryWrite } from "../disks/disk.ts";
+import { type Disk, type DiskFile, type Inode, isDiskFull, tryWrite } from "../disks/disk.ts";
 import { DiskLayer, FileLayer } from "../disks/disk_layer.ts";
 import { GroupCommit } from "../group_commit.ts";
 import { dataBytesOf, JOURNAL_FILES, type JournaledWrite, PAGE_BYTES } from "./journal_batch.ts";
+import { restoreSegments } from "./journal_copies.ts";
 import { removeJournal } from "./journal_replay.ts";
 import { JournalRing } from "./journal_ring.ts";
 import { groupDirectory, parseSegmentPath, type SegmentPath } from "../directory/layout.ts";
@@ -44,6 +45,8 @@ const CONCURRENT_DIRECT_SYNCS = 2;
 const CONCURRENT_FINAL_SYNCS = 32;
 /** The interval at which a direct sync retries a write buffer that the disk has refused. */
 const FLUSH_RETRY_MS = 200;
+/** The shortest time between two comparisons of the journal's files with their paths. */
+const PLACE_CHECK_MS = 1_000;
 
 /** The size of the shared buffer for writes that are waiting for the journal. */
 const STAGING_BYTES = 256 * 1024;
@@ -77,6 +80,7 @@ export class JournaledDisk extends DiskLayer {
   private failure: unknown = null;
   private readonly fileBytes: number;
   private readonly buffers: WriteBufferPool;
+  private placeCheckedAtMs = -Infinity;
   private isClosed = false;
 
   /** `journalBytes` is the maximum size of the journal, or 0 to disable it. */
@@ -109,17 +113,43 @@ export class JournaledDisk extends DiskLayer {
 
   /**
    * Closes the journal and removes it if no segment needs it, so that corruption in it cannot
-   * prevent the next start. Call it after the logs are closed, while the directory is still locked.
+   * prevent the next start. Returns the paths of the segments that were damaged, and that it has
+   * restored first. Call it after the logs are closed, while the directory is still locked.
    */
-  closeAndRemove(): void {
+  closeAndRemove(): string[] {
     this.close();
-    if (this.ring === null || this.dependentFiles.size > 0 || this.failure !== null) return;
+    if (this.ring === null || this.dependentFiles.size > 0 || this.failure !== null) return [];
+    let restored: string[] = [];
     try {
+      restored = restoreSegments(this.disk, this.owner!);
       removeJournal(this.disk);
     } catch (thrown) {
       // The next start replays a journal that is still there.
       if (!(thrown instanceof TrilogError)) throw thrown;
     }
+    return restored;
+  }
+
+  /** @internal See `DiskFile.restoreFromJournal`. */
+  restoreLog(directory: number): boolean {
+    return this.ring !== null && restoreSegments(this.disk, this.owner!, directory).length > 0;
+  }
+
+  /**
+   * @internal Starts a new journal if another program has deleted a file of this one. No data is lost,
+   * because the segments are synced first. Throws like a sync.
+   */
+  replaceDeletedJournal(): void {
+    const { ring } = this;
+    const nowMs = this.clock.monotonicMs();
+    if (ring === null || this.isClosed || nowMs - this.placeCheckedAtMs < PLACE_CHECK_MS) return;
+    this.placeCheckedAtMs = nowMs;
+    if (ring.isInPlace) return;
+    for (const file of this.dependentFiles) file.syncDirectlyNow();
+    ring.close();
+    this.orFail(() => removeJournal(this.disk));
+    this.freeLap = -1;
+    this.ring = this.newRing(this.owner!);
   }
 
   /**
@@ -161,19 +191,16 @@ export class JournaledDisk extends DiskLayer {
   get isJournaling(): boolean {
     if (this.ring !== null) return true;
     if (this.owner === null || this.owner.hasUnstored) return false;
-    const { replicaId, startCounter } = this.owner;
-    this.ring = new JournalRing(
-      this.disk,
-      { replicaId, startCounter },
-      this.fileBytes,
-      this.clock,
-      {
-        isFree: (lap) => this.isFree(lap),
-        countDependents: () => this.dependentFiles.size,
-        onFailed: (error) => this.fail(error),
-      },
-    );
+    this.ring = this.newRing(this.owner);
     return true;
+  }
+
+  private newRing({ replicaId, startCounter }: Start): JournalRing {
+    return new JournalRing(this.disk, { replicaId, startCounter }, this.fileBytes, this.clock, {
+      isFree: (lap) => this.isFree(lap),
+      countDependents: () => this.dependentFiles.size,
+      onFailed: (error) => this.fail(error),
+    });
   }
 
   /**
@@ -412,6 +439,17 @@ class JournaledFile extends FileLayer {
 
   flushBuffer(): void {
     this.buffered.flushBuffer();
+  }
+
+  restoreFromJournal(): boolean {
+    this.flushBuffer();
+    return this.segment !== null && this.disk.restoreLog(this.segment.directory);
+  }
+
+  /** The file's latest writes are in place only if the journal is too. */
+  override inode(): Inode {
+    this.disk.replaceDeletedJournal();
+    return this.file.inode();
   }
 
   private mayJournal(bytes: Uint8Array): boolean {

@@ -19,6 +19,7 @@ import {
   readCreatedReplica,
 } from "./creation_records.ts";
 import { type Disk, type DiskFile, isDiskFull, tryWrite, unlessFull } from "../disks/disk.ts";
+import { restoreCopy } from "./journal_copies.ts";
 import { DiskLayer, FileLayer } from "../disks/disk_layer.ts";
 import {
   creationMarker,
@@ -129,6 +130,7 @@ export class NewReplicaDisk extends DiskLayer {
     if (replica.failure !== null) throw replica.failure;
     const isNew = () => this.replicas.has(replica.number);
     try {
+      restoreHeader(segment, replica);
       await segment.sync();
       while (isNew()) {
         try {
@@ -156,6 +158,7 @@ export class NewReplicaDisk extends DiskLayer {
     if (replica === undefined) return segment?.syncNow();
     if (replica.failure !== null) throw replica.failure;
     try {
+      if (segment !== null) restoreHeader(segment, replica);
       segment?.syncNow();
       for (const created of filesOf(replica).slice(segment === null ? 0 : 1)) {
         const file = this.reopen(created);
@@ -208,6 +211,11 @@ export class NewReplicaDisk extends DiskLayer {
   override syncDirectory(path: string): void {
     if (!this.isCreating) this.disk.syncDirectory(path);
   }
+}
+
+/** The record that is about to be released may hold the only intact copy of the segment's header. */
+function restoreHeader(segment: DiskFile, replica: NewReplica): void {
+  tryWrite(() => restoreCopy(segment, { position: 0, bytes: replica.segment }));
 }
 
 async function syncAndClose(file: DiskFile): Promise<void> {

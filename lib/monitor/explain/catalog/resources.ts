@@ -10,6 +10,7 @@ const FULL_DISK_MIB = 16;
 const NEARLY_FULL_STORE_RATIO = 0.9;
 const NEARLY_FULL_MEMORY_RATIO = 0.85;
 const RECENT_DROP_SECONDS = 3_600;
+const RECENT_DAMAGE_SECONDS = 86_400;
 
 /** The other brokers of a shared disk report the same figures as the first, and raise no alerts. */
 const UNLESS_SHARED = "unless on (job, server) trilog_disk_shared_info";
@@ -223,6 +224,23 @@ export const RESOURCE_FINDINGS = {
       summary: "Server {{ $labels.server }} has a corrupt log",
       description: "The only replica of a log has corrupt entries. A partition stops when a " +
         "client reads them. Run `trilog explain`, and check the disk.",
+    },
+  },
+  damage_mended: {
+    level: "warning",
+    meaning:
+      "A server has found a damaged file within the last day, and has mended it without loss.",
+    threshold: RECENT_DAMAGE_SECONDS,
+    alert: {
+      name: "TrilogDiskHasDamagedAFile",
+      expression: [
+        `min by (job, server) (trilog_since_mended_damage_seconds) < ${RECENT_DAMAGE_SECONDS}`,
+      ],
+      duration: null,
+      severity: "warning",
+      summary: "Server {{ $labels.server }} has mended a damaged file",
+      description: "A server has found a damaged file, and has mended it without loss. The next " +
+        "damage may lose data. Check the disk, and make sure that you have a recent backup.",
     },
   },
   log_lines_dropped: {

@@ -561,6 +561,10 @@ class SimFile implements DiskFile {
     return this.content.size;
   }
 
+  inode(): object {
+    return this.content;
+  }
+
   readAt(position: number, into: Uint8Array): number {
     this.check("read");
     this.disk.throwIfLocked("read", this.path);

@@ -70,6 +70,7 @@ export function processDisk(
   };
   const wrapFile = (path: string, file: DiskFile): DiskFile => ({
     size: () => read(path, () => file.size()),
+    inode: () => file.inode(),
     readAt: (position, into) => read(path, () => file.readAt(position, into)),
     writeAt: (position, bytes) => change("write", path, () => file.writeAt(position, bytes)),
     truncate: (size) => change("truncate", path, () => file.truncate(size)),
@@ -85,6 +86,7 @@ export function processDisk(
     makeDirectory: (path) => change("make_directory", path, () => disk.makeDirectory(path)),
     list: (path) => read(path, () => disk.list(path)),
     exists: (path) => read(path, () => disk.exists(path)),
+    inodeOf: (path) => disk.inodeOf(path),
     remove: (path) => change("remove", path, () => disk.remove(path)),
     rename: (from, to) => change("rename", to, () => disk.rename(from, to)),
     syncDirectory: (path) => change("sync_directory", path, () => disk.syncDirectory(path)),

@@ -13,6 +13,7 @@ export function subDisk(disk: Disk, root: string): Disk {
     makeDirectory: (path) => disk.makeDirectory(at(path)),
     list: (path) => disk.list(at(path)),
     exists: (path) => disk.exists(at(path)),
+    inodeOf: (path) => disk.inodeOf(at(path)),
     remove: (path) => disk.remove(at(path)),
     rename: (from, to) => disk.rename(at(from), at(to)),
     syncDirectory: (path) => disk.syncDirectory(at(path)),
