@@ -229,8 +229,8 @@ export const ERROR_SECTIONS: readonly ErrorSection[] = [{
   title: "Groups, jobs and transactions",
   errors: {
     no_such_group: [
-      "The consumer group or work group does not exist. A consumer group is deleted when it has had no " +
-      "members for longer than `--group-retention`.",
+      "The consumer group or work group does not exist. A consumer group without members is " +
+      "deleted after `--group-retention`, which by default applies only to Kafka's clients.",
       "Check the name with `trilog group list`. The first consumer or worker creates a group.",
     ],
     group_not_empty: [
