@@ -520,8 +520,23 @@ export class DataDirectory {
 
   /** Releases the lock. */
   close(): void {
-    if (!this.isClosed) this.lock.release();
+    if (this.isClosed) return;
     this.isClosed = true;
+    try {
+      this.mendIdentity();
+    } catch (thrown) {
+      // The next start reports a disk that has failed.
+      if (!(thrown instanceof TrilogError)) throw thrown;
+    } finally {
+      this.lock.release();
+    }
+  }
+
+  /** If the file has been damaged since it was written, the only intact copy is the one in memory. */
+  private mendIdentity(): void {
+    if (unlessCorrupt(() => readIdentity(this.disk) ?? "missing") === null) {
+      this.store(this.identity);
+    }
   }
 
   /**
