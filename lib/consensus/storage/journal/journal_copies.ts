@@ -4,8 +4,7 @@
  * rewrites only those that differ.
  */
 
-import { Buffer } from "node:buffer";
-import { concatBytes } from "../../../base/encoding/bytes.ts";
+import { concatBytes, equalBytes } from "../../../base/encoding/bytes.ts";
 import { groupDirectory, segmentPath } from "../directory/layout.ts";
 import type { Start } from "../directory/start_count.ts";
 import { type Disk, type DiskFile, type ReadableFile, withFile } from "../disks/disk.ts";
@@ -39,7 +38,7 @@ export function* joinedWrites(parts: readonly JournaledWrite[]): Generator<Copy,
 export function firstDifference(file: ReadableFile, { position, bytes }: Copy): number | null {
   const stored = new Uint8Array(bytes.length);
   const count = unlessCorrupt(() => readOrCorrupt(file, "", position, stored)) ?? 0;
-  if (count === bytes.length && Buffer.compare(stored, bytes) === 0) return null;
+  if (count === bytes.length && equalBytes(stored, bytes)) return null;
   return position + bytes.findIndex((byte, at) => at >= count || byte !== stored[at]);
 }
 
