@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import socket
 import threading
 from concurrent import futures
 
@@ -35,6 +36,7 @@ def test_a_lock_passes_to_its_waiter_and_fences_the_former_holder(either, client
             assert first.is_held and not first.wait_lost(0.2) and not waiting.done()
         second = waiting.result(PATIENCE)
     assert second.token > first.token and next(holders).token == second.token
+    assert client.lock_holder(name).value.startswith(f"{socket.gethostname()}:{os.getpid()} ")
     with fails_with("fenced"):
         either.kv.set(name, 2, fence=first)
     with fails_with("cancelled"):

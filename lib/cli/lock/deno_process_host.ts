@@ -18,7 +18,6 @@ import { restoreUserEnvironment } from "../work/deno_user_environment.ts";
 import type { ForwardedSignal, ProcessGroup, ProcessHost, StartFailure } from "./process_host.ts";
 
 export class DenoProcessHost implements ProcessHost {
-  readonly label = `${Deno.hostname()}:${Deno.pid}`;
   private readonly running = new Set<number>();
   private readonly listeners: (readonly [Deno.Signal, () => void])[] = [];
   private readonly reaper: OrphanReaper | null;

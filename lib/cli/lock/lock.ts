@@ -167,7 +167,7 @@ class LockedCommand {
         ttlMs: ttl,
         waitMs: wait ?? Infinity,
         holdMs: hold ?? 0,
-        ...(value === undefined ? { label: this.host.label } : { value }),
+        value,
         signal: this.termination.signal,
       });
     } finally {

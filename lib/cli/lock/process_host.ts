@@ -15,8 +15,6 @@ export function isTermination(signal: ForwardedSignal): signal is TerminationSig
 }
 
 export interface ProcessHost {
-  /** A description of this process for operators, such as `web-1:4711`. */
-  readonly label: string;
   /** Calls `listener` for each signal that this process receives. */
   onSignal(listener: (signal: ForwardedSignal) => void): void;
   /**

@@ -12,6 +12,8 @@ export interface LockAccess {
   readonly kv: KeyValueStore;
   readonly clock: Clock;
   readonly newRequestId: () => string;
+  /** It is absent in a simulation, whose runs must not depend on the machine. */
+  readonly processLabel?: (() => string) | undefined;
 }
 
 /** The delay before a request is sent again after the store's own retries have failed. */

@@ -12,7 +12,7 @@ export const LOCK_PREFIX = "locks/";
 export const MIN_LOCK_TTL_MS = 1_000;
 const DEFAULT_TTL_MS = 30_000;
 
-const OPTIONS = ["value", "ttlMs", "waitMs", "holdMs", "signal", "label"];
+const OPTIONS = ["value", "ttlMs", "waitMs", "holdMs", "signal"];
 
 export interface LockSettings {
   readonly name: string;
@@ -39,7 +39,7 @@ export function lockKey(name: string): string {
 export function lockSettings(name: string, options: LockOptions, uniqueId: string): LockSettings {
   const key = lockKey(name);
   requireKnownOptions(options, OPTIONS);
-  const { label, value = label === undefined ? uniqueId : `${label} ${uniqueId}` } = options;
+  const { value = uniqueId } = options;
   if (typeof value !== "string") throw optionError("value", "it is not text");
   valueBytes(keyBytes(key), value);
   const holdMs = Math.ceil(numberOption("holdMs", options.holdMs ?? 0, 0));

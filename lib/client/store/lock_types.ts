@@ -3,7 +3,8 @@
 /** Options of `lock`. */
 export interface LockOptions {
   /**
-   * The text by which others identify the holder, such as its address. Defaults to a unique id.
+   * The text by which others identify the holder, such as its address. The default is the
+   * name of the host, the id of the process and a unique id.
    */
   readonly value?: string | undefined;
   /**
@@ -20,12 +21,6 @@ export interface LockOptions {
   readonly holdMs?: number | undefined;
   /** Aborting this signal cancels the wait. It has no effect once the lock is held. */
   readonly signal?: AbortSignal | undefined;
-  /**
-   * The text that precedes the unique id in the default value.
-   *
-   * @internal
-   */
-  readonly label?: string | undefined;
 }
 
 /** Options of `release`. */

@@ -24,7 +24,8 @@ export class Locks {
 
   async acquire(name: string, options: LockOptions): Promise<Lock> {
     const { access } = this;
-    const settings = lockSettings(name, options, access.newRequestId());
+    const holderId = [access.processLabel?.(), access.newRequestId()].filter(Boolean).join(" ");
+    const settings = lockSettings(name, options, holderId);
     const { signal } = settings;
     const acquisition = new LockAcquisition(access, settings);
     const prefix = `Cannot take lock ${visible(name)}`;

@@ -17,6 +17,7 @@ import { StoreRequests } from "./kv.ts";
 import type { KeyValueStore, KvRequestOptions } from "./kv_types.ts";
 import { rejectForApplication } from "../application_wording.ts";
 import type { Lock, LockHolder, LockOptions, WatchLockOptions } from "./lock_types.ts";
+import { processLabel } from "../system_environment.ts";
 import { Locks } from "./locks.ts";
 import { addressesOption, tokenOption } from "../options.ts";
 import { withStoreEnvironment } from "../system_options.ts";
@@ -96,6 +97,8 @@ export class StoreClient {
   readonly random: Random;
   /** @internal */
   readonly newRequestId: () => string;
+  /** @internal */
+  readonly processLabel: (() => string) | undefined;
   private readonly connections: RpcClient;
   private readonly locks: Locks = new Locks(this);
 
@@ -111,6 +114,7 @@ export class StoreClient {
     this.clock = options.clock ?? systemClock;
     this.random = options.random ?? systemRandom;
     this.newRequestId = options.newRequestId ?? randomIdentity;
+    this.processLabel = options.newRequestId ? undefined : processLabel;
     this.connections = new RpcClient({
       policy: clientPolicy(name, options.credential ?? tokenCredential(token), this.newRequestId),
       clock: this.clock,

@@ -2,6 +2,8 @@
 
 import contextlib
 import math
+import os
+import socket
 import threading
 from typing import NamedTuple, TypedDict
 
@@ -26,7 +28,8 @@ _MAX_GRANT_AGE = 1 / 4
 class LockOptions(TypedDict, total=False):
     """The options of `client.lock`."""
 
-    #: The text by which others identify the holder. The default is a unique id.
+    #: The text by which others identify the holder. The default is the name of the host, the id
+    #: of the process and a unique id.
     value: str | None
     #: The time after which the lock expires if its holder stops renewing it. It is at least a
     #: second, and 30 seconds by default. The lock is renewed six times in this period.
@@ -47,6 +50,10 @@ class Grant(NamedTuple):
     sent_at: float
 
 
+def _new_holder_id() -> str:
+    return f"{socket.gethostname()}:{os.getpid()} {operations.new_id()}"
+
+
 class Acquisition:
     def __init__(
         self, name: str, options: LockOptions, is_client_closed: Check, timeout: float
@@ -63,7 +70,7 @@ class Acquisition:
         if self._cancel is not None and not hasattr(self._cancel, "is_set"):
             raise invalid("use option cancel", "it is not an event. Pass a threading.Event")
         self._is_value_unique = value is None
-        self._value = operations.new_id() if value is None else value
+        self._value = _new_holder_id() if value is None else value
         value_bytes(self.key.encode(), self._value)
         self._end = math.inf if wait is None else _clock.monotonic() + seconds_of("wait", wait)
         self._attempt_seconds = min(max(timeout, 1), _ATTEMPT_SECONDS)
