@@ -201,6 +201,7 @@ export class PartitionMachine implements StateMachine {
     | "hasDecision"
     | "requireEpoch"
     | "isAborted"
+    | "mayBeAborted"
     | "hasAborted"
     | "lastAbortOf"
     | "followsAbort"

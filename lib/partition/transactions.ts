@@ -198,6 +198,11 @@ export class Transactions {
     return this.aborted.covers(producerId, baseOffset);
   }
 
+  /** Returns whether an aborted transaction spans the offset, which may hold another's batch. */
+  mayBeAborted(offset: number): boolean {
+    return this.aborted.covers(null, offset);
+  }
+
   /** Removes the aborted ranges before `offset`, whose batches have been deleted or compacted. */
   forgetBefore(offset: number): void {
     this.aborted.forgetBefore(offset);

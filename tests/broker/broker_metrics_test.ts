@@ -83,5 +83,6 @@ Deno.test("after a restart, a batch without a timestamp does not count as a mess
   const counts = { waiting: 0, leaderships: 0, rounds: 0, messages: 0 };
   const { samples } = new BrokerMetrics(clock).families([world.partition], positions, counts)
     .find(({ name }) => name === "trilog_group_lag_seconds")!;
-  assertEquals(samples.map(({ value }) => value), [0.9, 0.5]);
+  // The aborted batch is no lag, and the message after it has no timestamp.
+  assertEquals(samples.map(({ value }) => value), [0.9]);
 });

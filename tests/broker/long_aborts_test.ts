@@ -4,6 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { systemClock } from "../../lib/base/time/system_clock.ts";
 import { endOffsetOf } from "../../lib/protocol/batch/batch_reader.ts";
 import { BatchBuilder } from "../../lib/protocol/batch/batch_writer.ts";
+import { pastAborted } from "../../lib/broker/fetch/aborted_runs.ts";
 import { BatchReader, FetchService } from "../../lib/broker/fetch/fetching.ts";
 import { readableFrom } from "../../lib/broker/fetch/readable_offsets.ts";
 import { encodeCommand } from "../../lib/partition/commands.ts";
@@ -55,4 +56,17 @@ Deno.test("the search for the next message yields to the event loop", async () =
   const readable = readableFrom(world.partition, 0);
   assert(world.readBytes < HALF_BYTES, `one turn read ${world.readBytes} bytes`);
   assertEquals(await readable, 1);
+});
+
+Deno.test("an aborted transaction is no lag, and a long one is passed in several calls", () => {
+  const world = partitionWithAbort();
+  let offset = 0;
+  for (let calls = 0; calls < ABORTED; calls += 1) {
+    world.readBytes = 0;
+    offset = pastAborted(world.partition, 0);
+    assert(world.readBytes < HALF_BYTES, `one call read ${world.readBytes} bytes`);
+  }
+  assertEquals([offset, world.readBytes], [ABORTED, 0]);
+  assertEquals(pastAborted(world.partition, ABORTED), ABORTED);
+  assertEquals(pastAborted(partitionWithAbort(2).partition, 1), 2);
 });

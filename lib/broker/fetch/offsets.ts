@@ -13,6 +13,7 @@ import type {
   listOffsetsMethod,
   lostOffsetsMethod,
 } from "../../protocol/mod.ts";
+import { pastAborted } from "./aborted_runs.ts";
 import { BatchReader, endOffsetFor, type Isolation, notOnDiskError } from "./fetching.ts";
 import type { CommittedOffsetHandler } from "../links/committed_offsets.ts";
 import type { PartitionHandler, ServedPartition } from "../served_partition.ts";
@@ -123,5 +124,6 @@ export const committedOffset: CommittedOffsetHandler<typeof committedOffsetMetho
       ?.offset ?? null;
   const { startOffset, machine } = partition;
   const { endOffset } = machine;
-  return { offset, startOffset, endOffset, lag: machine.messagesFrom(offset ?? startOffset) };
+  const lag = machine.messagesFrom(pastAborted(partition, offset ?? startOffset));
+  return { offset, startOffset, endOffset, lag };
 };

@@ -14,6 +14,7 @@ import type { DequeueResponse } from "../../protocol/registrations/broker_method
 import type { OffsetMetrics } from "./offset_metrics.ts";
 import { missingRoomBytes, segmentsOf } from "../retention/round_boundaries.ts";
 import type { ServedPartition } from "../served_partition.ts";
+import { pastAborted } from "../fetch/aborted_runs.ts";
 import { BatchReader } from "../fetch/fetching.ts";
 import { addRetentionGauges, addTransactionGauge, addUnclaimedGauges } from "./job_gauges.ts";
 import { freeingLimitBytes } from "../../partition/retention_plan.ts";
@@ -171,15 +172,16 @@ function partitionFamilies(
     }
     const ageMsAt = (offset: number) => messageAges.ageMs(partition, offset);
     addUnclaimedGauges(gauges, partition, progress, labels, ageMsAt);
-    const lags = consumers.map((offset) => machine.messagesFrom(offset));
+    const lags = consumers.map((offset) => machine.messagesFrom(pastAborted(partition, offset)));
     gauges.add("trilog_http_consumers", labels, lags.length);
     gauges.add("trilog_http_consumers_lag", labels, lags.reduce((sum, lag) => sum + lag, 0));
     for (const { group, offset } of groups.slice(0, seriesLeft)) {
       seriesLeft -= 1;
-      const lag = machine.messagesFrom(offset ?? startOffset);
+      const unread = pastAborted(partition, offset ?? startOffset);
+      const lag = machine.messagesFrom(unread);
       const groupLabels = [group, ...labels] as const;
       gauges.add("trilog_group_lag", groupLabels, lag);
-      const lagMs = lag === 0 ? 0 : ageMsAt(offset ?? startOffset);
+      const lagMs = lag === 0 ? 0 : ageMsAt(unread);
       if (lagMs !== null) gauges.add("trilog_group_lag_seconds", groupLabels, lagMs / 1_000);
       const beyond = beyondEnd(offset ?? 0, endOffset);
       if (beyond > 0) gauges.add("trilog_group_beyond_end", groupLabels, beyond);

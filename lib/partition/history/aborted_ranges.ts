@@ -59,8 +59,10 @@ export class AbortedRanges {
     ranges[ranges.length - 1] = { ...last, to: range.to };
   }
 
-  covers(producerId: number, offset: number): boolean {
+  /** With null, any producer's range counts. */
+  covers(producerId: number | null, offset: number): boolean {
     const byProducer = this.list.first === undefined ? this.byProducer : this.around(offset);
+    if (producerId === null) return byProducer.keys().some((id) => this.covers(id, offset));
     const ranges = byProducer.get(producerId) ?? [];
     const at = binarySearch(0, ranges.length, (index) => ranges[index].to > offset);
     return at < ranges.length && ranges[at].from <= offset;
