@@ -7,12 +7,14 @@ import { unlessAborted } from "../../base/async/abort.ts";
 import { sleep } from "../../base/time/clock.ts";
 import { RequestHash } from "../../gateways/http/routes/identities.ts";
 import type { Json } from "../../gateways/http/message.ts";
-import { ChangeTracker } from "./changes.ts";
+import { type Changes, ChangeTracker } from "./changes.ts";
 import { Observer, type ObserverOptions, type Point } from "./observer.ts";
 import { dashboardStateOf, type Observation } from "./state.ts";
 
 /** The minimum interval between updates. */
 const MIN_INTERVAL_MS = 250;
+/** An update is sent this often even without news, so that a page can tell that its server is up. */
+const HEARTBEAT_MS = 1_000;
 /**
  * The maximum fraction of the manager's time that is spent on updates, however many partitions
  * there are.
@@ -48,6 +50,9 @@ export class Feed {
   /** The newest updates with their event ids. */
   private readonly events: { readonly id: number; readonly text: string }[] = [];
   private lastId = 0;
+  private lastEventMs = -Infinity;
+  /** The wall time from which the state is. */
+  private observedMs = 0;
   /** Resolves with the next event. */
   private nextEvent = Promise.withResolvers<void>();
   private watchers = 0;
@@ -84,9 +89,10 @@ export class Feed {
   }
 
   private snapshot(): string {
-    const { points, options: { name: by, clock } } = this;
+    const { points, observedMs, options: { name: by, clock } } = this;
     const entries = Object.fromEntries(this.currentState);
-    return event("snapshot", this.lastId, { by, nowMs: clock.wallMs(), entries, points });
+    const nowMs = clock.wallMs();
+    return event("snapshot", this.lastId, { by, nowMs, observedMs, entries, points });
   }
 
   private async run(): Promise<void> {
@@ -101,12 +107,13 @@ export class Feed {
       const startMs = clock.monotonicMs();
       observer.poll();
       const observation = observer.takeObservation();
-      if (observation !== null) {
-        this.send(
-          observation,
-          observation.atMs === lastObservationMs ? null : observer.point(observation),
-        );
-        lastObservationMs = observation.atMs;
+      this.observedMs = observer.observedMs;
+      const changes = observation && this.update(observation);
+      const hasPoint = observation !== null && observation.atMs !== lastObservationMs;
+      if (hasPoint) lastObservationMs = observation.atMs;
+      const isDue = this.currentState.size > 0 && startMs - this.lastEventMs >= HEARTBEAT_MS;
+      if (changes !== null || hasPoint || isDue) {
+        this.send(changes ?? { set: {}, gone: [] }, hasPoint ? observer.point(observation) : null);
       }
       const delayMs = Math.max(
         MIN_INTERVAL_MS,
@@ -125,18 +132,21 @@ export class Feed {
     this.events.length = 0;
   }
 
-  /** Publishes an update. `point` is a new chart point, or null. */
-  private send(observation: Observation, point: Point | null): void {
-    const { clock, name, operations } = this.options;
-    const state = dashboardStateOf(observation, name, operations);
+  private update(observation: Observation): Changes | null {
+    const state = dashboardStateOf(observation, this.options.name, this.options.operations);
     this.currentState = new Map(state);
-    const changes = this.changeTracker.diff(state);
+    return this.changeTracker.diff(state);
+  }
+
+  /** Publishes an update. `point` is a new chart point, or null. */
+  private send({ set, gone }: Changes, point: Point | null): void {
+    const { observedMs, options: { clock } } = this;
     if (point !== null) this.points.push(point);
     if (this.points.length > MAX_POINTS) this.points.shift();
-    if (changes === null && point === null) return;
     this.lastId += 1;
-    const { set, gone } = changes ?? { set: {}, gone: [] };
-    const text = event("changes", this.lastId, { nowMs: clock.wallMs(), set, gone, point });
+    this.lastEventMs = clock.monotonicMs();
+    const nowMs = clock.wallMs();
+    const text = event("changes", this.lastId, { nowMs, observedMs, set, gone, point });
     this.events.push({ id: this.lastId, text });
     if (this.events.length > MAX_EVENTS) this.events.shift();
     this.nextEvent.resolve();

@@ -11,7 +11,7 @@ import { lagsByTopic, trendOf } from "../explain/findings/lagging.ts";
 const TREND_WINDOW_MS = 20_000;
 /**
  * A partition's leader refreshes all its lag reports within this time. An older report is dropped
- * if the partition has a leader.
+ * if the partition has a leader or was deleted.
  */
 const REPORT_MAX_AGE_MS = 3_000;
 
@@ -34,12 +34,12 @@ export class GroupLags {
   }
 
   /**
-   * Returns the current lags. `partitionsWithLeader` holds the partitions that have a responsive leader, as
-   * `TOPIC/PARTITION`.
+   * Returns the current lags. `leaderless` holds the existing partitions that have no responsive
+   * leader, as `TOPIC/PARTITION`.
    */
-  current(nowMs: number, partitionsWithLeader: ReadonlySet<string>): GroupLag[] {
+  current(nowMs: number, leaderless: ReadonlySet<string>): GroupLag[] {
     for (const [key, { topic, partition, atMs }] of this.reports) {
-      if (nowMs - atMs > REPORT_MAX_AGE_MS && partitionsWithLeader.has(`${topic}/${partition}`)) {
+      if (nowMs - atMs > REPORT_MAX_AGE_MS && !leaderless.has(`${topic}/${partition}`)) {
         this.reports.delete(key);
       }
     }

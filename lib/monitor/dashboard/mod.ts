@@ -16,9 +16,10 @@ import {
   historyMethod,
   noSuchWorkGroup,
 } from "../../protocol/mod.ts";
+import { countRoute } from "./job_counts.ts";
 import { Feed, type FeedOptions } from "./feed.ts";
 import { fileRoutes } from "./files.ts";
-import { messagesRoute, searchRoute } from "./messages.ts";
+import { messageRoute, messagesRoute, searchRoute } from "./messages.ts";
 import { operationsRoute } from "./operations.ts";
 import { queueGroupLocator, raftRoute } from "./raft.ts";
 import { viewRoute } from "./route.ts";
@@ -40,11 +41,13 @@ export function dashboardRoutes(options: DashboardOptions): Route[] {
     eventsRoute(new Feed(options)),
     historyRoute(client),
     messagesRoute(client),
+    messageRoute(client),
     searchRoute(client),
     topicRoute(client),
     groupRoute(options),
     workRoute(options),
     queueRoute(client),
+    countRoute(client),
     raftRoute(queueGroupLocator(client, options.managersGroup), client.askServer.bind(client)),
     ...(operations ? [operationsRoute(client)] : []),
   ];
@@ -115,6 +118,7 @@ async function inspectedWork(
 /**
  * Serves what decides which buttons the Jobs page offers to a user for a work group. `ownTopics` are
  * those that the libraries delete with a queue, or null if the user may not delete it.
+ * `hiddenHistory` is the topic of its history if the user may not read that.
  */
 function queueRoute(client: Client): Route {
   return viewRoute("queue", async (exchange) => {
@@ -128,6 +132,7 @@ function queueRoute(client: Client): Route {
     const mayConsume = topics.every((topic) => exchange.may("consume", topic));
     const mayDelete = mayConsume && ownTopics.every((topic) => exchange.may("admin", topic));
     const { concurrency, rate, debounce } = publicSettingsOf(settings);
+    const { history = null } = settings;
     return {
       limits: {
         concurrency,
@@ -138,6 +143,7 @@ function queueRoute(client: Client): Route {
       hasSteps: settings.steps,
       hasLogs: Boolean(settings.history?.logTopic),
       mayConsume,
+      hiddenHistory: history && !exchange.may("consume", history.topic) ? history.topic : null,
       ownTopics: mayDelete ? ownTopics : null,
       mayProduce: topics.filter((topic) => exchange.may("produce", topic)),
     };
@@ -167,7 +173,7 @@ function workRoute({ client, clock }: FeedOptions): Route {
 /**
  * Serves the cluster's recorded states of the last day for the timeline. `after` is the timestamp
  * of the newest record that the page already has. In the response, `moments` holds the samples of
- * the cluster's state, and `acts` holds the entries of the audit log.
+ * the cluster's state, and `acts` holds all of that day's entries of the audit log.
  */
 function historyRoute(
   { managers: serverManagers, clock }: Pick<Client, "managers" | "clock">,
@@ -175,7 +181,7 @@ function historyRoute(
   return viewRoute("history", async ({ parameters, managers, remainingMs }) => {
     const afterMs = parameters.optionalWhole("after") ?? 0;
     const { moments } = await serverManagers.request(historyMethod, { afterMs }, remainingMs());
-    const oldestMs = Math.max(afterMs, clock.wallMs() - limits.historyMs);
+    const oldestMs = clock.wallMs() - limits.historyMs;
     // The audit log is read with the permissions of the user who views the page.
     const actions = await managers.request(auditMethod, { consistency: "stale" }, remainingMs())
       .then(

@@ -36,7 +36,7 @@ import {
 import { readStuck } from "../explain/findings/stuck.ts";
 import { type Counters, countersOf, percentileMs } from "./counters.ts";
 import { GroupLags } from "./group_lags.ts";
-import type { Observation, ServerMetrics } from "./state.ts";
+import type { Observation, Outage, ServerMetrics } from "./state.ts";
 
 /** The polling interval, which is also the timeout of each request. */
 const POLL_INTERVAL_MS = 1_000;
@@ -74,6 +74,8 @@ export class Observer {
   private status: ClusterStatus | null = null;
   private stale = false;
   private statusMs = 0;
+  private groupsMs: number | null = null;
+  private outage: Outage | null = null;
   private groups: readonly GroupSummary[] = [];
   private work: Observation["work"] = [];
   private stuck: Evidence["stuck"] = new Map();
@@ -103,7 +105,7 @@ export class Observer {
   /** Starts another poll if one is due. */
   poll(): void {
     const { clock } = this.options;
-    if (this.polls.isBusy() || clock.monotonicMs() - this.lastPollMs < POLL_INTERVAL_MS) return;
+    if (clock.monotonicMs() - this.lastPollMs < POLL_INTERVAL_MS) return;
     this.lastPollMs = clock.monotonicMs();
     this.polls.start(() => this.pollManagers());
     const { managers, brokers } = this.status ?? { managers: [], brokers: [] };
@@ -121,7 +123,7 @@ export class Observer {
     const contacts = new Map(
       [...this.contacts].map(([id, contact]) => [id, { ...contact, ageMs: nowMs - contact.atMs }]),
     );
-    const lags = this.lags.current(nowMs, this.partitionsWithLeader(status));
+    const lags = this.lags.current(nowMs, this.leaderlessPartitions(status));
     const { directories, pages, flags } = this;
     const jobs = allJobReports(contacts.values());
     const collected = { stale, contacts, stuck, jobs, directories, pages, flags };
@@ -130,6 +132,7 @@ export class Observer {
     return {
       evidence,
       atMs,
+      outage: this.outage,
       responsesMs: this.responsesMs,
       groups,
       work,
@@ -144,6 +147,7 @@ export class Observer {
     const { client, clock } = this.options;
     const callManagers = client.managers.request.bind(client.managers);
     const [status, stale] = await readStatus(callManagers);
+    this.trackOutage(stale);
     this.status = status;
     this.stale = stale;
     this.statusMs = clock.wallMs();
@@ -155,6 +159,7 @@ export class Observer {
       POLL_INTERVAL_MS,
     );
     this.groups = groups;
+    this.groupsMs = this.statusMs;
     // A coordinator partition without a leader must not delay the status, which shows that fault.
     if (this.mayHaveWorkGroups()) this.polls.start(() => this.pollWorkGroups(), workGroups);
     this.hasUpdate = true;
@@ -166,6 +171,19 @@ export class Observer {
       for (const [id, flags] of history.flags) this.flags.set(id, flags);
     }
     this.stuck = stale ? new Map() : await readStuck(status, client.askServer.bind(client));
+  }
+
+  private trackOutage(stale: boolean): void {
+    if (stale === this.stale) return;
+    const nowMs = this.options.clock.wallMs();
+    this.outage = stale
+      ? { fromMs: this.status === null ? null : this.statusMs, noticedMs: nowMs, untilMs: null }
+      : { ...this.outage!, untilMs: nowMs };
+  }
+
+  /** The time of the oldest part of the observation that the managers have provided. */
+  get observedMs(): number {
+    return Math.min(this.statusMs, this.groupsMs ?? Infinity);
   }
 
   /**
@@ -190,14 +208,12 @@ export class Observer {
     }
   }
 
-  /** Returns the partitions whose leader responds, as `TOPIC/PARTITION`. */
-  private partitionsWithLeader({ brokers, partitions }: ClusterStatus): Set<string> {
+  /** Returns the partitions without a leader that responds, as `TOPIC/PARTITION`. */
+  private leaderlessPartitions({ brokers, partitions }: ClusterStatus): Set<string> {
     const reachable = brokers.filter(({ id }) => this.contacts.get(id)?.failure === null);
     const reachableReplicaIds = new Set(reachable.map(({ replicaId }) => replicaId));
-    const led = partitions.filter(({ leader }) =>
-      leader !== null && reachableReplicaIds.has(leader)
-    );
-    return new Set(led.map(({ topic, partition }) => `${topic}/${partition}`));
+    const leaderless = partitions.filter(({ leader }) => !reachableReplicaIds.has(leader ?? ""));
+    return new Set(leaderless.map(({ topic, partition }) => `${topic}/${partition}`));
   }
 
   private measureRates({ partitions }: ClusterStatus): void {

@@ -4,6 +4,7 @@
  * brokers directly, once per minute or when their heartbeats are missing.
  */
 
+import { ignoreBecause } from "../../base/async/ignored_failures.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import type { Clock, Timer } from "../../base/time/clock.ts";
 import { limits } from "../../base/limits.ts";
@@ -24,6 +25,7 @@ import {
 } from "../explain/reports/recent_history.ts";
 import { changedParts, isEvent, longestLags, momentOf } from "./history_records.ts";
 import { JobActivity } from "./job_activity.ts";
+import { LeaderlessTime } from "./leaderless_time.ts";
 
 const POLL_INTERVAL_MS = 2_000;
 /**
@@ -44,6 +46,8 @@ export interface RecorderOptions {
   readonly client: Pick<Client, "managers" | "askServer">;
   /** Returns this manager's Raft term if it is the leader, and null otherwise. */
   readonly term: () => number | null;
+  /** Returns the leader of the managers that this one knows, or null. */
+  readonly leader: () => string | null;
   readonly status: () => Promise<ClusterStatus>;
   readonly store: (term: number, sample: string) => Promise<unknown>;
 }
@@ -52,7 +56,8 @@ export class Recorder {
   private readonly timer: Timer;
   private readonly callServer: CallServer;
   private isPolling = false;
-  private partitionCount = 0;
+  private nextPollMs = -Infinity;
+  private readonly leaderless = new LeaderlessTime();
   private lastRecord: Moment | null = null;
   private lastRecordMs = -Infinity;
   private lastFullRecordMs = -Infinity;
@@ -76,9 +81,7 @@ export class Recorder {
 
   constructor(private readonly options: RecorderOptions) {
     this.callServer = options.client.askServer.bind(options.client);
-    const intervalMs = () =>
-      Math.max(POLL_INTERVAL_MS, this.partitionCount * POLL_MS_PER_PARTITION);
-    this.timer = every(options.clock, intervalMs, () => this.startPoll());
+    this.timer = every(options.clock, POLL_INTERVAL_MS, () => this.startPoll());
   }
 
   stop(): void {
@@ -87,12 +90,14 @@ export class Recorder {
 
   private startPoll(): void {
     const term = this.options.term();
+    const nowMs = this.options.clock.monotonicMs();
+    this.leaderless.observe(this.options.leader(), term !== null, nowMs);
     // Another leader may record changes meanwhile, so the next record must be complete.
     if (term === null) {
       this.lastRecord = null;
       this.jobActivity = new JobActivity();
     }
-    if (term === null || this.isPolling) return;
+    if (term === null || this.isPolling || nowMs < this.nextPollMs) return;
     this.isPolling = true;
     this.poll(term).catch((thrown) => {
       this.lastRecord = null;
@@ -104,8 +109,8 @@ export class Recorder {
   private async poll(term: number): Promise<void> {
     const { clock, store } = this.options;
     const status = await this.options.status();
-    this.partitionCount = status.partitions.length;
     const nowMs = clock.monotonicMs();
+    this.nextPollMs = nowMs + status.partitions.length * POLL_MS_PER_PARTITION;
     // A new broker is polled at once, so that the path of its data directory is known even if the
     // broker dies within its first minute. Repeating the poll pays only where servers report flags.
     const isNew = status.brokers.some(({ id }) =>
@@ -117,17 +122,22 @@ export class Recorder {
     const sample = momentOf(evidenceOf(status, { contacts, lags: this.lags }));
     const directories = Object.fromEntries(this.directories);
     const moment = { ...sample, directories, pages: Object.fromEntries(this.pages) };
-    if (nowMs - this.lastFullRecordMs >= FULL_SAMPLE_INTERVAL_MS) this.lastRecord = null;
+    const recordMs = clock.monotonicMs();
+    const outage = this.leaderless.unrecorded(recordMs);
+    if ("outageMs" in outage || nowMs - this.lastFullRecordMs >= FULL_SAMPLE_INTERVAL_MS) {
+      this.lastRecord = null;
+    }
     const changes = changedParts(moment, this.lastRecord);
     const isDue = isEvent(changes, this.lastRecord) &&
       nowMs - this.lastRecordMs >= MIN_EVENT_INTERVAL_MS;
-    if (!collectsMetrics && !isDue) return;
+    if (!collectsMetrics && !isDue && this.lastRecord !== null) return;
     if (this.lastRecord === null) {
       this.lastFullRecordMs = nowMs;
       this.recordedFlags.clear();
     }
     this.lastRecordMs = nowMs;
-    await store(term, JSON.stringify(this.withFlags({ ...changes, ...metrics })));
+    await store(term, JSON.stringify(this.withFlags({ ...changes, ...metrics, ...outage })));
+    this.leaderless.markRecorded(recordMs);
     this.lastRecord = moment;
   }
 
@@ -165,7 +175,9 @@ export class Recorder {
     const request = { consistency: "stale" } as const;
     const [contacts, { groups }] = await Promise.all([
       readContacts(status, this.callServer),
-      this.options.client.managers.request(listGroupsMethod, request, POLL_INTERVAL_MS),
+      this.options.client.managers.request(listGroupsMethod, request, POLL_INTERVAL_MS).catch(
+        ignoreBecause("an outage of the coordinators must be recorded too", { groups: [] }),
+      ),
     ]);
     this.contacts = contacts;
     this.earlyPollsLeft = new Map(status.brokers.map(({ id, alive }) => {

@@ -113,3 +113,20 @@ Deno.test("a page that reads slowly misses no change", async () => {
   assert(missed.length > 1, "several changes came while the page did not read");
   assertEquals(missed, missed.map((_, at) => first + 1 + at));
 });
+
+Deno.test("a page hears from its server while the managers do not answer, and learns the state's age", async () => {
+  const clock = new VirtualClock(10_000);
+  const client = clientOf(cluster);
+  const feed = new Feed({ client, clock, logger: silentLogger, name: "m1", operations: false });
+  const page = feed.watch(null, new AbortController().signal);
+  await clock.settle(page.next());
+  client.managers.request = () => new Promise(() => {});
+  await clock.run(30_000);
+  const { value } = await clock.settle(page.next());
+  const updates = [...value!.matchAll(/^data: (.*)$/gm)].map(([, data]) => JSON.parse(data));
+  assert(updates.slice(1).every(({ nowMs }, at) => nowMs - updates[at].nowMs <= 1_500));
+  const { nowMs, observedMs } = updates.at(-1);
+  assert(updates.length > 20 && nowMs - observedMs > 28_000, `${updates.length} updates`);
+  await page.return();
+  client.close();
+});

@@ -29,16 +29,16 @@ Deno.test("a lag has the total of messages, the longest wait, and a trend", () =
     const first = lags.current(0, new Set());
     assertEquals(first, [{ ...behind, messages: 7, waitedMs: 100_000, trend: null }]);
     lags.record(lagsIn(families("1", 2, secondsLater)), 12_000);
-    return lags.current(12_000, new Set(["orders/0", "orders/1"]))[0].trend;
+    return lags.current(12_000, new Set())[0].trend;
   };
   assertEquals([112, 101, 20].map(trendAfter), ["grows", "steady", "shrinks"]);
 });
 
-Deno.test("a lag keeps growing while its partition has no leader, and expires if a leader stops reporting it", () => {
+Deno.test("a lag keeps growing while its partition has no leader, and expires once it has one or is deleted", () => {
   const lags = new GroupLags();
   lags.record(lagsIn(families("0", 5, 60)), 0);
-  assertEquals(lags.current(30_000, new Set())[0].waitedMs, 90_000);
-  assertEquals(lags.current(31_000, new Set(["orders/0"])), []);
+  assertEquals(lags.current(30_000, new Set(["orders/0"]))[0].waitedMs, 90_000);
+  assertEquals(lags.current(31_000, new Set()), []);
 });
 
 Deno.test("a group is suspect only if it has members, has lagged for long and is not catching up", () => {

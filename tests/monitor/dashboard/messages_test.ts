@@ -1,12 +1,16 @@
 /** These tests check how the dashboard reads and searches the messages of a partition. */
 
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertRejects } from "@std/assert";
 import { BatchBuilder } from "../../../lib/protocol/batch/batch_writer.ts";
 import { patchBaseOffset } from "../../../lib/protocol/batch/batch_header.ts";
 import type { ApiClient, Exchange, Route } from "../../../lib/gateways/http/exchange.ts";
 import { Parameters } from "../../../lib/gateways/http/schema/parameters.ts";
 import { fetchMethod } from "../../../lib/protocol/mod.ts";
-import { messagesRoute, searchRoute } from "../../../lib/monitor/dashboard/messages.ts";
+import {
+  messageRoute,
+  messagesRoute,
+  searchRoute,
+} from "../../../lib/monitor/dashboard/messages.ts";
 import { batchOf } from "../../partition/support.ts";
 
 /** Calls a route for a topic with three partitions. `fetch` returns the batches at an offset. */
@@ -19,8 +23,15 @@ async function ask(
   const client = {
     clock: { monotonicMs: () => 0, nextTurn: (run: () => void) => run() },
     topic: () => Promise.resolve({ partitions: [0, 1, 2] }),
-    partitionRequest: (_: string, __: number, { name }: { name: string }, { offset = 0 }) => {
-      if (name !== fetchMethod.name) return Promise.resolve({ offset: 0 });
+    partitionRequest: (
+      _: string,
+      __: number,
+      { name }: { name: string },
+      { offset = 0, at = "" },
+    ) => {
+      if (name !== fetchMethod.name) {
+        return Promise.resolve({ offset: at === "latest" ? endOffset : 0 });
+      }
       return Promise.resolve({ batches: fetch(offset), startOffset: 0, endOffset });
     },
   } as unknown as ApiClient;
@@ -31,7 +42,7 @@ async function ask(
     signal: () => undefined,
   } as unknown as Exchange;
   const answer = JSON.parse((await route(client).run(exchange)).body);
-  return { ...answer, offsets: answer.messages.map(({ offset }: { offset: number }) => offset) };
+  return { ...answer, offsets: answer.messages?.map(({ offset }: { offset: number }) => offset) };
 }
 
 Deno.test("the next messages come after the last one shown, also over a gap in the offsets", async () => {
@@ -45,7 +56,12 @@ Deno.test("the next messages come after the last one shown, also over a gap in t
 
 /** Returns the messages that are shown for a partition with these batches. */
 async function shown(batches: readonly Uint8Array[]) {
-  return (await ask(messagesRoute, "topic=t&partition=0", batches.length, () => batches)).messages;
+  return (await ask(
+    messagesRoute,
+    "topic=t&partition=0",
+    101,
+    (offset) => offset === 0 ? batches : [],
+  )).messages;
 }
 
 Deno.test("a value is shown as text only where all of its bytes are text", async () => {
@@ -56,6 +72,7 @@ Deno.test("a value is shown as text only where all of its bytes are text", async
   };
   // The last byte begins a character that does not follow.
   assertEquals(await value(Uint8Array.of(97, 0xc3)), { size: 2, base64: "YcM=" });
+  assertEquals(await value(Uint8Array.of(0xef, 0xbb, 0xbf, 97)), { size: 4, text: "\ufeffa" });
   const long = new TextEncoder().encode("a".repeat(16 * 1024 - 1) + "é");
   const { size, text } = await value(long);
   assertEquals([size, text.length], [long.length, 16 * 1024 - 1]);
@@ -76,6 +93,49 @@ Deno.test("a search for a key reads to the end and reports its partition", async
     return batch;
   });
   const fetch = (offset: number) => [batches[offset / 2]];
-  const { offsets, next, partition } = await ask(searchRoute, "topic=t&key=a", 4, fetch);
-  assertEquals([offsets, next, partition], [[0, 2], 4, 1]);
+  const { offsets, next, partition, partitions } = await ask(
+    searchRoute,
+    "topic=t&key=a",
+    4,
+    fetch,
+  );
+  assertEquals([offsets, next, partition, partitions], [[0, 2], 4, 1, 3]);
+});
+
+/** Returns a fetch of a partition in which each message has this size, and a batch of its own. */
+function messagesOf(sizeBytes: number, count: number, isPresent = (_offset: number) => true) {
+  return (offset: number) => {
+    while (offset < count && !isPresent(offset)) offset += 1;
+    const builder = new BatchBuilder();
+    builder.add(null, new Uint8Array(sizeBytes).fill(offset), 1_000);
+    const batch = builder.finish();
+    patchBaseOffset(batch, offset, 1);
+    return offset < count ? [batch] : [];
+  };
+}
+
+const range = (from: number, to: number) => Array.from({ length: to - from }, (_, at) => from + at);
+
+Deno.test("the last messages end with the newest, whatever their size, and the pages before them leave no gap", async () => {
+  for (const sizeBytes of [10, 8_000, 900_000]) {
+    const fetch = messagesOf(sizeBytes, 70);
+    const seen: number[] = [];
+    for (let before = ""; seen[0] !== 0; before = `&before=${seen[0]}`) {
+      const page = await ask(messagesRoute, `topic=t&partition=0&last=50${before}`, 70, fetch);
+      assertEquals(page.offsets, range(page.offset, seen[0] ?? 70));
+      seen.unshift(...page.offsets);
+    }
+  }
+  const compacted = messagesOf(10, 5_000, (offset) => offset < 3 || offset === 4_999);
+  const { offsets } = await ask(messagesRoute, "topic=t&partition=0&last=3", 5_000, compacted);
+  assertEquals(offsets, [1, 2, 4_999]);
+});
+
+Deno.test("a whole value is read from any byte on, and never that of another message", async () => {
+  const fetch = messagesOf(20_000, 9, (offset) => offset !== 6);
+  const read = (rest: string) => ask(messageRoute, `topic=t&partition=0&${rest}`, 9, fetch);
+  const { size, base64 } = await read("offset=7&part=value&from=100");
+  assertEquals([size, Uint8Array.fromBase64(base64)], [20_000, new Uint8Array(19_900).fill(7)]);
+  await assertRejects(() => read("offset=6&part=value"), Error, "has been deleted");
+  await assertRejects(() => read("offset=7&part=key"), Error, "no such part");
 });

@@ -27,6 +27,7 @@ Deno.test("the record of a quiet minute is short, and an event is recorded at on
     logger: silentLogger,
     client,
     term: () => 3,
+    leader: () => "m1",
     status: () => Promise.resolve(status),
     store: (_, seen) => Promise.resolve(kept.push(JSON.parse(seen))),
   });
@@ -64,6 +65,7 @@ Deno.test("each minute's record has the jobs of that minute, and none from anoth
     logger: silentLogger,
     client,
     term: () => term,
+    leader: () => term === null ? "m2" : "m1",
     status: () => Promise.resolve(cluster()),
     store: (_, seen) => Promise.resolve(recorded.push(JSON.parse(seen).jobs)),
   });
@@ -75,6 +77,40 @@ Deno.test("each minute's record has the jobs of that minute, and none from anoth
   assertEquals(recorded, [undefined, { senders: [40, 4] }, undefined]);
   recorder.stop();
   client.close();
+});
+
+Deno.test("a new leader records how long the managers had none, unless another has had time for that", async () => {
+  /** Each phase has a leader and its length in seconds. The recorder belongs to m1. */
+  const outagesAfter = async (...phases: [string | null, number][]) => {
+    const clock = new VirtualClock();
+    const client = clientOf(cluster);
+    const outages: Moment["outageMs"][] = [];
+    let leader: string | null = null;
+    const recorder = new Recorder({
+      clock,
+      logger: silentLogger,
+      client,
+      term: () => leader === "m1" ? 3 : null,
+      leader: () => leader,
+      status: () => Promise.resolve(cluster()),
+      store: (_, seen) => Promise.resolve(outages.push(JSON.parse(seen).outageMs)),
+    });
+    // The phases begin between the recorder's polls.
+    await clock.run(1_000);
+    for (const [name, seconds] of phases) {
+      leader = name;
+      await clock.run(seconds * 1_000);
+    }
+    recorder.stop();
+    client.close();
+    return outages.filter((outageMs) => outageMs !== undefined);
+  };
+  assertEquals(await outagesAfter(["m1", 200]), [null], "a start");
+  assertEquals(await outagesAfter(["m2", 10], [null, 2], ["m1", 200]), [], "an election");
+  assertEquals(await outagesAfter(["m2", 10], [null, 6], ["m1", 200]), [8_000]);
+  assertEquals(await outagesAfter(["m1", 10], [null, 80], ["m1", 10]), [null, 82_000]);
+  assertEquals(await outagesAfter(["m2", 10], [null, 20], ["m3", 2], ["m1", 10]), [24_000]);
+  assertEquals(await outagesAfter(["m2", 10], [null, 20], ["m3", 10], ["m1", 10]), []);
 });
 
 Deno.test("the history is limited in age and size, and survives a restart", () => {

@@ -56,7 +56,7 @@ Deno.test("without a majority, servers are shown by their own responses and ever
 Deno.test("work groups are among the groups", () => {
   const row = dashboardStateOf(seen(false), "m1", false).get("group/mail");
   const group = { partitions: 3, topics: ["jobs"], members: 2, state: "work", lag: null };
-  assertEquals(row, { ...group, reads: [] });
+  assertEquals(row, { ...group, label: "mail", reads: [] });
 });
 
 Deno.test("a server has one card for its manager and broker, and a non-voting replica counts as data", () => {
@@ -70,8 +70,8 @@ Deno.test("a server has one card for its manager and broker, and a non-voting re
     partitions: [partition({ leader: "r-s1", replicas: ["r-s1", "r-s2"], voters: ["r-s1"] })],
   });
   const picture = dashboardStateOf({ ...rest, evidence: { ...evidence, status } }, "s1", false);
-  const { role, hosted, dataBytes } = picture.get("server/s2") as JsonFields;
-  assertEquals([role, hosted, dataBytes], ["learner", 2, 3_150_000]);
+  const { role, hosted, dataBytes, page } = picture.get("server/s2") as JsonFields;
+  assertEquals([role, hosted, dataBytes, page], ["learner", 2, 3_150_000, "s2:9001"]);
   assertEquals((picture.get("cluster") as JsonFields).bootstrap, " --bootstrap s1:9001,s2:9001");
 });
 

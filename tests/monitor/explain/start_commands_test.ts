@@ -46,6 +46,7 @@ async function historyOf(
   for (term of [1, 2]) {
     const recorder = new Recorder({
       ...{ clock, logger: silentLogger, client, term: () => term },
+      leader: () => "m1",
       status: () => Promise.resolve(status),
       store: (_, seen) => Promise.resolve(moments.push({ timeMs: 0, seen })),
     });

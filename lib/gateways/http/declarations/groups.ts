@@ -273,7 +273,10 @@ const TIME_NAMES = Object.keys(retryTimes);
 const changeJobs = {
   path,
   takes: {
-    address: optional(jobAddress, "Selects the job at this address."),
+    address: optional(
+      jobAddress,
+      "Selects the job at this address. With `state`, it is selected only while it is in that state.",
+    ),
     id,
     ...filter,
     include_missing_errors: optional(
@@ -284,7 +287,10 @@ const changeJobs = {
   // A request without any condition would change all jobs, which is probably a mistake.
   rules: {
     needsOneOf: ["address", "id", ...Object.keys(filter)],
-    excludes: { address: ["id", ...Object.keys(filter)], id: Object.keys(filter) },
+    excludes: {
+      address: ["id", ...Object.keys(filter).filter((name) => name !== "state")],
+      id: Object.keys(filter),
+    },
   },
   answers: { count: required(whole, "The number of jobs that were changed."), warnings },
 };

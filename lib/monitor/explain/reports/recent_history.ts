@@ -25,7 +25,7 @@ export type ServerMoment = readonly [state: string, leads: number, repairs: numb
 export type TopicMoment = readonly [partitions: number, weak: number, stopped: number];
 
 /**
- * One sample of the cluster, stored as JSON. `rate`, `behind`, `jobs` and `moreJobs` are
+ * One sample of the cluster, stored as JSON. `rate`, `behind`, `jobs`, `moreJobs` and `outageMs` are
  * measurements that apply only to their own sample. Every other field is omitted if it has not
  * changed since the previous sample, so a minute without changes takes about forty bytes.
  */
@@ -51,6 +51,11 @@ export interface Moment {
   readonly jobs?: Readonly<Record<string, readonly [completed: number, failedAttempts: number]>>;
   /** The number of active work groups for which `jobs` had no room. */
   readonly moreJobs?: number;
+  /**
+   * For how long the managers had no leader before this sample, or null if that began before the
+   * recording manager started.
+   */
+  readonly outageMs?: number | null;
 }
 
 /**

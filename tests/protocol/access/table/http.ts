@@ -250,6 +250,11 @@ const dashboardRows: readonly Row[] = [
     note: "all topics of the group",
   }),
   row(CONSUME, "GET /dashboard/messages", { topic, partition: 0 }),
+  row(CONSUME, "GET /dashboard/message", { topic, partition: 0, offset: 0, part: "value" }),
+  row(INSPECT, "GET /dashboard/count", async (user) => ({
+    group: await objects.workGroup(user),
+    state: "dead",
+  }), { note: "all topics of the group" }),
   row(CONSUME, "GET /dashboard/search", { topic, key: "k" }),
   row("login", "POST /dashboard/operation", { operation: "rebalance", preview: "true" }, {
     note: "a preview",
