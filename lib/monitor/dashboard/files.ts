@@ -20,7 +20,10 @@ import topicBars from "./page/cluster/topic_bars.js" with { type: "text" };
 import history from "./page/history/history.js" with { type: "text" };
 import past from "./page/history/past.js" with { type: "text" };
 import timeline from "./page/history/timeline.js" with { type: "text" };
+import attempts from "./page/jobs/attempts.js" with { type: "text" };
+import bulkChanges from "./page/jobs/bulk_changes.js" with { type: "text" };
 import jobCard from "./page/jobs/job_card.js" with { type: "text" };
+import jobChanges from "./page/jobs/job_changes.js" with { type: "text" };
 import jobForms from "./page/jobs/job_forms.js" with { type: "text" };
 import jobLifetime from "./page/jobs/job_lifetime.js" with { type: "text" };
 import jobList from "./page/jobs/job_list.js" with { type: "text" };
@@ -38,11 +41,13 @@ import resultList from "./page/jobs/result_list.js" with { type: "text" };
 import signalForm from "./page/jobs/signal_form.js" with { type: "text" };
 import timelineEntries from "./page/jobs/timeline_entries.js" with { type: "text" };
 import waitReasons from "./page/jobs/wait_reasons.js" with { type: "text" };
+import wakeForm from "./page/jobs/wake_form.js" with { type: "text" };
 import keyText from "./page/keys/key_text.js" with { type: "text" };
 import keysStyle from "./page/keys/keys.css" with { type: "text" };
 import keys from "./page/keys/keys.js" with { type: "text" };
+import abilities from "./page/queues/abilities.js" with { type: "text" };
 import jobChart from "./page/queues/job_chart.js" with { type: "text" };
-import queueActions from "./page/queues/queue_actions.js" with { type: "text" };
+
 import queueForms from "./page/queues/queue_forms.js" with { type: "text" };
 import queueHealth from "./page/queues/queue_health.js" with { type: "text" };
 import queueKeys from "./page/queues/queue_keys.js" with { type: "text" };
@@ -54,16 +59,22 @@ import queues from "./page/queues/queues.js" with { type: "text" };
 import schedules from "./page/queues/schedules.js" with { type: "text" };
 import searchStyle from "./page/search/search.css" with { type: "text" };
 import search from "./page/search/search.js" with { type: "text" };
+import searchActions from "./page/search/search_actions.js" with { type: "text" };
 import searchForm from "./page/search/search_form.js" with { type: "text" };
 import searchPages from "./page/search/search_pages.js" with { type: "text" };
+import actions from "./page/shared/actions.js" with { type: "text" };
 import components from "./page/shared/components.js" with { type: "text" };
 import dialog from "./page/shared/dialog.js" with { type: "text" };
 import formatters from "./page/shared/formatters.js" with { type: "text" };
 import frame from "./page/shared/frame.js" with { type: "text" };
 import requestIds from "./page/shared/request_ids.js" with { type: "text" };
 import requests from "./page/shared/requests.js" with { type: "text" };
+import route from "./page/shared/route.js" with { type: "text" };
 import table from "./page/shared/table.js" with { type: "text" };
+import times from "./page/shared/times.js" with { type: "text" };
 import groups from "./page/topics/groups.js" with { type: "text" };
+import keySearch from "./page/topics/key_search.js" with { type: "text" };
+import messageTable from "./page/topics/message_table.js" with { type: "text" };
 import messages from "./page/topics/messages.js" with { type: "text" };
 import topics from "./page/topics/topics.js" with { type: "text" };
 import work from "./page/topics/work.js" with { type: "text" };
@@ -93,7 +104,10 @@ const FILES: Readonly<Record<string, string>> = {
   "history/history.js": history,
   "history/past.js": past,
   "history/timeline.js": timeline,
+  "jobs/attempts.js": attempts,
+  "jobs/bulk_changes.js": bulkChanges,
   "jobs/job_card.js": jobCard,
+  "jobs/job_changes.js": jobChanges,
   "jobs/job_forms.js": jobForms,
   "jobs/job_lifetime.js": jobLifetime,
   "jobs/job_list.js": jobList,
@@ -111,11 +125,13 @@ const FILES: Readonly<Record<string, string>> = {
   "jobs/signal_form.js": signalForm,
   "jobs/timeline_entries.js": timelineEntries,
   "jobs/wait_reasons.js": waitReasons,
+  "jobs/wake_form.js": wakeForm,
   "keys/key_text.js": keyText,
   "keys/keys.css": keysStyle,
   "keys/keys.js": keys,
+  "queues/abilities.js": abilities,
   "queues/job_chart.js": jobChart,
-  "queues/queue_actions.js": queueActions,
+
   "queues/queue_forms.js": queueForms,
   "queues/queue_health.js": queueHealth,
   "queues/queue_keys.js": queueKeys,
@@ -127,16 +143,22 @@ const FILES: Readonly<Record<string, string>> = {
   "queues/schedules.js": schedules,
   "search/search.css": searchStyle,
   "search/search.js": search,
+  "search/search_actions.js": searchActions,
   "search/search_form.js": searchForm,
   "search/search_pages.js": searchPages,
+  "shared/actions.js": actions,
   "shared/components.js": components,
   "shared/dialog.js": dialog,
   "shared/formatters.js": formatters,
   "shared/frame.js": frame,
   "shared/request_ids.js": requestIds,
   "shared/requests.js": requests,
+  "shared/route.js": route,
   "shared/table.js": table,
+  "shared/times.js": times,
   "topics/groups.js": groups,
+  "topics/key_search.js": keySearch,
+  "topics/message_table.js": messageTable,
   "topics/messages.js": messages,
   "topics/topics.js": topics,
   "topics/work.js": work,

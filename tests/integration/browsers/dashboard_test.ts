@@ -69,6 +69,13 @@ inBrowser.test("every view is accessible and free of errors, in both themes and 
   await page.waitForSelector(".entries:has-text('1 message at offset 500')");
   await page.click("text=Pause");
   await page.click("text=Step back");
+  await page.selectOption(".controls select", "0.1x");
+  await page.click("button:text-is('Live')");
+  await page.waitForSelector("button:text-is('Pause')");
+  assertEquals(await page.inputValue(".controls select"), "live");
+  await page.selectOption("h2 + label select", "logs/1");
+  await page.reload();
+  assertEquals(await page.inputValue("h2 + label select"), "logs/1");
   await page.goto(`http://${http}/#/operations`);
   await page.click("form:has(select[name=broker]) button");
   const plan = await page.textContent(".plan");
@@ -129,8 +136,7 @@ inBrowser.test("killed brokers and managers are shown at once, even with more ta
   await tabs[7].page.goto(`http://${http}/#/raft`);
   await tabs[7].page.waitForSelector(".node.gone >> nth=1");
   process.signal("SIGKILL");
-  await tabs[0].page.waitForSelector(".banner");
-  assert((await tabs[0].page.textContent(".banner"))!.includes("m1 does not answer"));
+  await tabs[0].page.waitForSelector(".banner:has-text('m1 does not answer')");
   const other = await tabs[0].page.getAttribute(".banner a", "href");
   assertEquals(other, `http://${cluster.managers[1].http}/`);
 });
@@ -146,9 +152,18 @@ inBrowser.test("the page asks for the token once, and stores only a cookie that 
   await using browser = await launch(path!);
   const context = await browser.newContext();
   const { page } = await openPage(context, `http://${http}/`);
-  await page.fill("input[name=token]", "wrong");
-  await page.click(".signin button");
-  await page.waitForSelector(".signin .note.failed");
+  for (
+    const [user, secret, text] of [
+      ["", "wrong", "this is not the client token"],
+      ["ann", "wrong €", "the user or the password is wrong"],
+      ["", "wrong €", "this is not the client token"],
+    ]
+  ) {
+    await page.fill("input[name=user]", user);
+    await page.fill("input[name=token]", secret);
+    await page.click(".signin button");
+    await page.waitForSelector(`.signin .note.failed:has-text('Cannot sign in: ${text}')`);
+  }
   // Clients have a separate token, which is derived from the servers' token.
   const { stdout } = await harness.run(["token", "client", "--token-file", file]);
   await page.fill("input[name=token]", stdout.trim());

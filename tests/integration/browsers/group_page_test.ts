@@ -71,5 +71,7 @@ inBrowser.test("a key-value node's page shows its entries after a login with the
   await page.check("label:has-text('Heartbeats') input");
   await page.waitForSelector(".feed :text('heartbeat request')");
   await cluster.kill("k1");
-  await page.waitForSelector(".banner:has-text('k1 does not answer')");
+  await page.waitForSelector(".banner:has-text('k1 does not answer. The data below is from')");
+  await page.waitForSelector(".headline.unknown");
+  assert(!/manager/i.test(await page.innerText("body")), "a node is not a manager");
 });

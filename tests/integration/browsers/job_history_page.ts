@@ -68,7 +68,7 @@ async function findAndRerun(page: Page, api: RetryingClient, inspect: Inspect): 
     "",
     "attempt 1",
     "attempt 2",
-    "done in attempt 3",
+    "done",
     "sign",
   ]);
   assertEquals(await texts(page, ".job-log li span"), Array(3).fill(`calling ${MARKUP}\\u{202e}`));
@@ -82,11 +82,9 @@ async function findAndRerun(page: Page, api: RetryingClient, inspect: Inspect): 
     assertEquals([job.message, job.key], [INPUT, KEY]);
     return true;
   });
-  // Going back shows what was found before, which does not include the new job.
+  // Going back searches again, and so finds the new job too.
   await page.goBack();
   await page.unrouteAll({ behavior: "ignoreErrors" });
-  await page.waitForSelector("h2:text-is('1 job')");
-  await page.click(".search-box button");
   await page.waitForSelector("h2:text-is('2 jobs')");
   await page.waitForSelector(".job.ready .facts:has-text('waits for a')");
 }
@@ -108,7 +106,7 @@ async function continueAndRerunAll(page: Page, inspect: Inspect): Promise<void> 
   await page.waitForSelector("dialog label:has-text('hooks: 22 jobs')");
   await page.click(CONFIRM);
   await page.waitForSelector(".notice:has-text('Added 22 jobs to hooks.')");
-  await page.waitForSelector("text=from before your change");
+  await page.waitForSelector(".job.ready:has-text('~rerun-')");
 }
 
 async function filterByKey(page: Page, api: RetryingClient, url: string, inspect: Inspect) {

@@ -101,6 +101,7 @@ async function retryAndCancel(page: Page): Promise<void> {
   await page.press("input[name=error]", "Enter");
   await waitForJobs(page, [1, 2]);
   await page.click("text=Cancel matching");
+  await page.waitForSelector("dialog h2:text-is('Cancel 2 dead jobs?')");
   await page.click(CONFIRM);
   await page.waitForSelector(".notice:has-text('Cancelled 2 jobs')");
   await page.fill("input[name=error]", "");
@@ -195,7 +196,7 @@ async function manageSchedules(page: Page, api: RetryingClient): Promise<void> {
   await page.fill("dialog [name=cron]", "");
   await page.fill("dialog [name=every]", "86400");
   await page.click(CONFIRM);
-  await page.waitForSelector(".job .tag:has-text('every 86400 s')");
+  await page.waitForSelector(".job .tag:has-text('every 1d')");
   await page.click(".job button:has-text('Pause')");
   await page.waitForSelector(".job .tag:has-text('paused')");
   await page.click(".job button:has-text('Resume')");
@@ -241,7 +242,7 @@ inBrowser.test("the Jobs page shows jobs as text, and retries, cancels, sends, p
   await api.sendWithRetries(`${WORKER}/reject`, { job: jobs[1].job });
   await page.click("button:text-is('5 min')");
   await page.waitForSelector(
-    ".job-chart svg[aria-label^='1 completed jobs and 1 failed attempts']",
+    ".job-chart svg[aria-label^='1 completed job and 1 failed attempt in']",
   );
   await followDeadLetter(page, api, url);
   await sendToOneSubscription(page, api, url);

@@ -150,6 +150,7 @@ async function readResults(page: Page): Promise<void> {
   assertEquals(await page.textContent(".body"), LARGEST);
   await page.click(`${card("images/0/1")} >> text=Details`);
   await page.waitForSelector(".body .literal:text-is('12345678901234567890')");
+  await page.waitForSelector(".gap:has-text('needs the consume permission for images')");
   await assertPresentable(page, "results");
   await page.selectOption("select[name=state]", "cancelled");
   await waitForJobs(page, "images", [3]);
@@ -269,6 +270,15 @@ async function sendSignal(page: Page, url: string): Promise<void> {
   assertEquals(await page.textContent(".entry-pending strong"), ESCAPED_NAME);
 }
 
+async function readWithoutHistory(page: Page, url: string): Promise<void> {
+  await page.goto(`${url}/jobs/images/job/images/0/1`);
+  await page.waitForSelector(".gap:has-text('consume permission for images.history')");
+  assert(!/not kept|no longer stored/.test(await page.innerText(".job")));
+  await page.goto(`${url}/search?text=nowhere`);
+  await page.waitForSelector(".note.empty:has-text('some jobs could not be searched')");
+  await page.waitForSelector(".omissions li:has-text('images.history')");
+}
+
 skippedIf(path === null).test(
   "a user who may only inspect sees results, progress and steps as text, and why results are missing",
   async (harness) => {
@@ -289,6 +299,9 @@ skippedIf(path === null).test(
     await page.waitForSelector(
       ".queue-settings div:has-text('Results are kept') :text-is('for 1h')",
     );
+    await page.click(".tabs .schedules");
+    await page.waitForSelector("[aria-label='Search schedules']");
+    assertEquals(await page.locator("text=Add a schedule").count(), 0);
     await readEvictedResults(page, url);
     await page.goto(`${url}/jobs/plain`);
     await page.waitForSelector(".note.empty:has-text('keeps no results') :text('--keep-results')");
@@ -298,6 +311,9 @@ skippedIf(path === null).test(
     await readTimeline(page, url);
     await run("grant", "viewer", "produce", "orders");
     await sendSignal(page, url);
+    await api.sendWithRetries("PUT /groups/images", { history: {} });
+    await run("grant", "viewer", "consume", "images");
+    await readWithoutHistory(page, url);
     // The browser logs each refusal, such as that of a search for an unknown id.
     assertEquals(errors.filter((error) => !error.startsWith("Failed to load resource")), []);
   },

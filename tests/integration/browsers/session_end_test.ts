@@ -30,7 +30,7 @@ async function serverWithMarker(harness: Harness) {
   await servers.cluster.runOk(["user", "add", "root", "--admin", "--new-password-file", file]);
   await asRoot("user", "add", "viewer", "--new-password-file", file);
   await asRoot("user", "add", "clerk", "--admin", "--new-password-file", file);
-  return { url: `http://${servers.addresses[0]}/`, asRoot };
+  return { url: `http://${servers.addresses[0]}/`, asRoot, file };
 }
 
 async function signIn(page: Page, user: string): Promise<void> {
@@ -53,10 +53,26 @@ async function placesWithMarker(page: Page): Promise<string[]> {
     .map(([place]) => place);
 }
 
+/**
+ * Collects the texts by which the document shows a refused request as a failure. A banner about a
+ * silent server is left out, because a loaded machine can cause one.
+ */
+async function watchForOutages(page: Page): Promise<string[]> {
+  const texts: string[] = [];
+  await page.exposeFunction("report", (text: string) => texts.push(text));
+  await page.evaluate(`new MutationObserver(() => {
+    const text = document.querySelector("main .note.failed")?.textContent;
+    if (text) report(text);
+  }).observe(document.body, { childList: true, subtree: true })`);
+  return texts;
+}
+
 interface Scene {
   readonly page: Page;
   readonly context: BrowserContext;
   readonly url: string;
+  /** The file with the password of all users. */
+  readonly file: string;
   readonly asRoot: (...words: string[]) => Promise<string>;
 }
 
@@ -101,6 +117,10 @@ const ENDINGS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
       page.evaluate(`void fetch("session", ${options})`),
     ]);
   },
+  async "a changed password"({ page, asRoot, file }) {
+    await asRoot("user", "password", "clerk", "--new-password-file", file);
+    await signIn(page, "viewer");
+  },
   async "the removal of the user"({ page, asRoot }) {
     await asRoot("user", "remove", "clerk");
     await signIn(page, "viewer");
@@ -110,7 +130,7 @@ const ENDINGS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
 skippedIf(path === null).test(
   "nothing that a page has loaded outlives its session",
   async (harness) => {
-    const { url, asRoot } = await serverWithMarker(harness);
+    const { url, asRoot, file } = await serverWithMarker(harness);
     await using browser = await launch(path!);
     for (const [ending, end] of Object.entries(ENDINGS)) {
       await using context = await browser.newContext();
@@ -120,9 +140,11 @@ skippedIf(path === null).test(
       await page.keyboard.press("Enter");
       await page.waitForSelector("text=Quince");
       assertEquals(await placesWithMarker(page), ["document", "heap"], `before ${ending}`);
-      await end({ page, context, url, asRoot });
+      const outages = await watchForOutages(page);
+      await end({ page, context, url, asRoot, file });
       await page.waitForSelector("main.live section, main.live .note");
       assertEquals(await placesWithMarker(page), [], `after ${ending}`);
+      assertEquals(outages, [], ending);
     }
   },
 );

@@ -78,6 +78,8 @@ Deno.test("a queue has the problems that explain finds, each once for all its to
     { level: "trouble", label: "no worker" },
     { level: "suspect", label: "dead jobs" },
   ]);
+  const paused = healthOf(queue(0, {}, true), state.get("queue/senders").problems);
+  assertEquals(paused.badges.map(({ label }) => label), ["no worker", "dead jobs", "paused"]);
   assertEquals(state.get("cluster").healthy.code, "healthy");
 });
 
@@ -274,7 +276,7 @@ Deno.test("a search reads past empty pages, keeps their gaps, and waits after a 
     searched_back_to: after,
     next: after === 10 ? null : after + 1,
   });
-  const proceed = async (found) => (await Array.fromAsync(continueSearch(found, {}, read))).at(-1);
+  const proceed = (found) => continueSearch(found, {}, read);
   const first = await proceed(NOTHING_FOUND);
   assertEquals([first.jobs, first.next], [[], 8]);
   const { jobs, omissions, next } = await proceed(first);
@@ -288,7 +290,7 @@ Deno.test("running all found jobs again needs a condition, and excludes the jobs
   const [early, late] = ["2030-01-31T12:00:00.000Z", "2030-01-31T13:00:00.000Z"];
   const found = { jobs: [job("c", late, false), job("a", late), job("b", early), job("a", early)] };
   assertEquals(bulkRerunOf({ text: "42" }, found), {
-    counts: new Map([["a", 2], ["b", 1]]),
+    group: undefined,
     filter: { text: "42", until: late },
   });
   const byEnd = bulkRerunOf({ ended_since: early }, { ...found, startedMs: Date.parse(late) });
@@ -338,8 +340,9 @@ Deno.test("recent completions come from the records, or else from the results of
 
 Deno.test("a queue that refuses retries does not stop the others, and its jobs are counted", async () => {
   const jobs = [..."aaaaabb"].map((group, at) => ({ group, address: `${group}/0/${at}` }));
-  const change = (group) => group === "a" ? Promise.reject(new Error("Refused")) : { count: 1 };
-  const { message } = await assertRejects(() => retryEach(jobs, change));
+  const change = (_verb, { group }) =>
+    group === "a" ? Promise.reject(new Error("Refused")) : { count: 1 };
+  const { message } = await assertRejects(() => retryEach(jobs, {}, change));
   assertEquals(message, "Refused. Retried 2 jobs. 5 jobs of a may still be dead.");
 });
 

@@ -30,6 +30,12 @@ Deno.test("the page keeps an id only for a prompt repetition after an unknown ou
   assertEquals(await click("pause", null, 60_000), false);
 });
 
+Deno.test("a change that is in flight is not sent again", async () => {
+  let count = 0;
+  const click = () => sendChange("POST", "run", {}, () => Promise.resolve(count += 1));
+  assertEquals([...await Promise.all([click(), click()]), await click()], [1, 1, 2]);
+});
+
 Deno.test("each operation honours its request id, and is dropped after a stall", async () => {
   const cluster = await VirtualCluster.start(1, { managers: 1, brokers: 4 });
   const { deployment, program: { client } } = cluster;

@@ -1,12 +1,12 @@
-// This module is the dashboard's application shell: the navigation, the banner for a lost
-// connection, and the sign-in form.
+// The dashboard's shell has the navigation, and shows the view that the URL names.
 
-import { html, render, useEffect, useState } from "./preact.js";
-import { connect, entriesOf, store, useStore } from "./store.js";
-import { bindToSession, needsSignIn } from "./session.js";
+import { html, useEffect } from "./preact.js";
+import { connect, entriesOf, store } from "./store.js";
+import { needsSignIn } from "./session.js";
 import { Note } from "./shared/components.js";
-import { ago, time } from "./shared/formatters.js";
-import { SignIn, SignOut, ThemeButton } from "./shared/frame.js";
+import { Banner, SignIn, SignOut, startPage, ThemeButton } from "./shared/frame.js";
+import { currentQuery, currentSegments } from "./shared/route.js";
+import { time } from "./shared/times.js";
 import { Overview } from "./cluster/overview.js";
 import { Jobs } from "./jobs/jobs.js";
 import { Search } from "./search/search.js";
@@ -35,52 +35,25 @@ const VIEWS = {
   servers: { title: "Server", View: Server, within: "" },
 };
 
-/** Decodes a URL segment. A truncated or mistyped segment is returned unchanged. */
-function decodeSegment(part) {
-  try {
-    return decodeURIComponent(part);
-  } catch {
-    return part;
-  }
-}
-
-function useRoute() {
-  const [hash, setHash] = useState(location.hash);
-  useEffect(() => {
-    const changed = () => setHash(location.hash);
-    addEventListener("hashchange", changed);
-    return () => removeEventListener("hashchange", changed);
-  }, []);
-  const [, path, query] = /^#?\/?([^?]*)(.*)$/.exec(hash);
-  const [name = "", ...segments] = path.split("/").map(decodeSegment);
-  return { name: name in VIEWS ? name : "", segments, query: new URLSearchParams(query) };
-}
-
 function DataSource() {
   const cluster = store.entries.get("cluster");
   if (store.link === "loading" || cluster === undefined) return null;
-  const atMs = store.newsMs + store.offsetMs;
-  return html`<span class="small soft">Served by ${cluster.source}, ${time(atMs)}</span>`;
+
+  return html`<span class="small soft">Served by ${cluster.source}, ${
+    time(store.observedMs)
+  }</span>`;
 }
 
-function ConnectionBanner() {
-  if (store.link !== "lost") return null;
-  const since = ago(store.newsMs + store.offsetMs);
-  const otherManagers = entriesOf("server").filter(({ id, page }) => page && id !== store.by);
-  const links = otherManagers.map(({ id, page }) =>
-    html`${" "}<a key=${id} href=${`${location.protocol}//${page}/${location.hash}`}>${id}</a>`
-  );
-  return html`
-    <div class="banner"
-      role="alert"><strong>Manager ${store.by ??
-        ""} does not answer.</strong> The data below was last updated ${since}. This page reconnects automatically.${links
-            .length > 0 && html`${" "}The same page is at${links}.`}</div>
-  `;
+function OtherPages() {
+  const links = entriesOf("server").filter(({ id, page }) => page && id !== store.by).map((
+    { id, page },
+  ) => html`${" "}<a key=${id} href=${`${location.protocol}//${page}/${location.hash}`}>${id}</a>`);
+  return links.length > 0 && html`The same page is at${links}.`;
 }
 
 function App() {
-  useStore();
-  const { name, segments, query } = useRoute();
+  const [first, ...segments] = currentSegments();
+  const name = Object.hasOwn(VIEWS, first) ? first : "";
   const { title, View } = VIEWS[name];
   useEffect(() => {
     document.title = `${title} · trilog`;
@@ -98,17 +71,18 @@ function App() {
           )}</nav>
           <span class="push"><${DataSource} /></span><${ThemeButton} /><${SignOut} />
         </header>
-    <${ConnectionBanner} />
-    <main class=${store.link}>
+    <${Banner}>
+      <${OtherPages} />
+      <//>
+      <main class=${store.link}>
           <h1 class="hidden">${title}</h1>
           ${needsSignIn()
             ? html`<${SignIn} />`
             : isLoading
             ? html`<${Note} kind="loading">Loading the cluster status …<//>`
-            : html`<${View} segments=${segments} query=${query} />`}</main>
+            : html`<${View} segments=${segments} query=${currentQuery()} />`}</main>
   `;
 }
 
-await bindToSession();
+await startPage(App);
 if (!needsSignIn()) connect();
-render(html`<${App} />`, document.getElementById("app"));

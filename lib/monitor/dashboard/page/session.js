@@ -4,6 +4,9 @@
 /** A session can end without a notice, for example on the page of another port of this host. */
 const CHECK_INTERVAL_MS = 2_000;
 const SIGNED_OUT = { id: "signed out", expiresAtMs: null };
+export const NO_CONNECTION = "Cannot reach this server: the connection failed";
+const WRONG_TOKEN =
+  "Cannot sign in: this is not the client token. To use a password, enter your user too";
 const JSON_HEADERS = { "content-type": "application/json" };
 
 /** The session of this document. `expiresAtMs` is null unless it rests on a cookie. */
@@ -51,7 +54,7 @@ async function checkRegularly() {
 }
 
 /** Replaces the document if its session has ended. Resolves with whether it stays. */
-async function checkSession() {
+export async function checkSession() {
   const current = await readSession();
   const hasEnded = current === null
     ? Date.now() >= (session.expiresAtMs ?? Infinity)
@@ -68,11 +71,16 @@ function replaceDocument() {
   location.reload();
 }
 
-/** Sends a request that changes the cookie, and replaces the documents of all tabs. */
-async function changeSession(options) {
-  const response = await fetch("session", options);
-  const isAlreadySignedOut = options.method === "DELETE" && response.status === 401;
-  if (!response.ok && !isAlreadySignedOut) {
+/**
+ * Sends a request that changes the cookie, and replaces the documents of all tabs. `refusal` is the
+ * error for status 401. Without it, that status means that the session has already ended.
+ */
+async function changeSession(options, refusal = null) {
+  const response = await fetch("session", options).catch((cause) => {
+    throw new Error(NO_CONNECTION, { cause });
+  });
+  if (response.status === 401 && refusal !== null) throw new Error(refusal);
+  if (!response.ok && response.status !== 401) {
     const isJson = response.headers.get("content-type")?.startsWith("application/json");
     throw new Error(isJson ? (await response.json()).message : proxyFailure(response));
   }
@@ -82,15 +90,21 @@ async function changeSession(options) {
 
 /** Describes the error page of a proxy, which is not JSON. */
 export const proxyFailure = ({ status }) =>
-  `Cannot reach this manager: a proxy answered with status ${status}`;
+  `Cannot reach this server: a proxy answered with status ${status}`;
 
 /** Exchanges a token or password for a session cookie that scripts cannot read. */
-export function signIn(user, secret) {
+export async function signIn(user, secret) {
+  const isToken = user === "";
+  // A header cannot hold other characters, and no token has them.
+  if (isToken && !/^[!-~]+$/.test(secret.trim())) throw new Error(WRONG_TOKEN);
   const login = new TextEncoder().encode(`${user}:${secret}`);
-  const authorization = user === ""
-    ? `Bearer ${secret}`
+  const authorization = isToken
+    ? `Bearer ${secret.trim()}`
     : `Basic ${btoa(String.fromCharCode(...login))}`;
-  return changeSession({ method: "POST", headers: { ...JSON_HEADERS, authorization }, body: "{}" });
+  await changeSession(
+    { method: "POST", headers: { ...JSON_HEADERS, authorization }, body: "{}" },
+    isToken ? WRONG_TOKEN : "Cannot sign in: the user or the password is wrong",
+  );
 }
 
 export const signOut = () => changeSession({ method: "DELETE", headers: JSON_HEADERS });

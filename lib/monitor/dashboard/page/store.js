@@ -1,9 +1,9 @@
 // This module holds the state received from the server, which all views share, and makes the page's
 // HTTP requests. All URLs are relative to the page, because a proxy may serve it under a path.
 
-import { useEffect, useState } from "./preact.js";
+import { useLayoutEffect, useState } from "./preact.js";
 import { parseExactly } from "./jobs/job_text.js";
-import { proxyFailure, sessionId } from "./session.js";
+import { checkSession, NO_CONNECTION, proxyFailure, sessionId } from "./session.js";
 import { sendChange } from "./shared/request_ids.js";
 
 /** The connection counts as lost after this long without an update. */
@@ -21,10 +21,21 @@ export const store = {
   newsMs: 0,
   /** The server's clock minus this browser's. */
   offsetMs: 0,
+  /** The time from which the entries are, on the server's clock. */
+  observedMs: 0,
+  /** The number of actions that have ended. Each makes all views read their data again. */
+  revision: 0,
 };
+
+/** Returns the time on the server's clock. */
+export const serverNowMs = () => Date.now() + store.offsetMs;
 
 const listeners = new Set();
 let isRedrawScheduled = false;
+
+export function redraw() {
+  for (const listener of listeners) listener();
+}
 
 /** Schedules a redraw. There is at most one per animation frame. */
 export function scheduleRedraw() {
@@ -32,7 +43,7 @@ export function scheduleRedraw() {
   isRedrawScheduled = true;
   const run = () => {
     isRedrawScheduled = false;
-    for (const listener of listeners) listener();
+    redraw();
   };
   document.hidden ? setTimeout(run, 250) : requestAnimationFrame(run);
 }
@@ -40,7 +51,7 @@ export function scheduleRedraw() {
 /** Redraws the calling component on every update. */
 export function useStore() {
   const [, draw] = useState(0);
-  useEffect(() => {
+  useLayoutEffect(() => {
     const listener = () => draw((count) => count + 1);
     listeners.add(listener);
     return () => listeners.delete(listener);
@@ -57,11 +68,31 @@ export function entriesOf(kind) {
   return entries;
 }
 
+export function markLive() {
+  store.link = "live";
+  store.newsMs = Date.now();
+  scheduleRedraw();
+}
+
+/** The stream also breaks when the session ends, which must not look like an outage. */
+async function markBroken() {
+  const { newsMs } = store;
+  if (await checkSession() && store.link === "live" && store.newsMs === newsMs) store.link = "lost";
+  scheduleRedraw();
+}
+
+/** Notices a silent server, and keeps all relative times on the page current. */
+export function watchConnection() {
+  setInterval(() => {
+    if (store.link === "live" && Date.now() - store.newsMs > CONNECTION_TIMEOUT_MS) {
+      store.link = "lost";
+    }
+    scheduleRedraw();
+  }, 1_000);
+}
+
 function handleEvent({ name, data }) {
-  if (name === "lost") {
-    if (store.link === "live") store.link = "lost";
-    return scheduleRedraw();
-  }
+  if (name === "lost") return void markBroken();
   const update = JSON.parse(data);
   if (name === "snapshot") {
     store.entries = new Map(Object.entries(update.entries));
@@ -72,22 +103,15 @@ function handleEvent({ name, data }) {
     for (const key of update.gone) store.entries.delete(key);
     if (update.point !== null) store.points = [...store.points.slice(-299), update.point];
   }
-  store.link = "live";
-  store.newsMs = Date.now();
-  store.offsetMs = update.nowMs - store.newsMs;
-  scheduleRedraw();
+  store.offsetMs = update.nowMs - Date.now();
+  store.observedMs = update.observedMs;
+  markLive();
 }
 
 /** The page cannot import lib/base/async/ignored_failures.ts, which explains this function. */
 export const ignoreBecause = (_reason, fallback) => () => fallback;
 
 export function connect() {
-  setInterval(() => {
-    if (store.link === "live" && Date.now() - store.newsMs > CONNECTION_TIMEOUT_MS) {
-      store.link = "lost";
-    }
-    scheduleRedraw();
-  }, 1_000);
   if (globalThis.SharedWorker !== undefined) {
     // A worker replays its events to each new tab, so every session has its own.
     const { port } = new SharedWorker("dashboard/feed_worker.js", { name: sessionId() });
@@ -135,12 +159,11 @@ function optionsOf(body, method, more = {}) {
 }
 
 async function request(path, options, parse) {
-  let response;
-  try {
-    response = await fetch(`.${path}`, options);
-  } catch {
-    throw new Error("Cannot reach this manager: the connection failed");
-  }
+  const response = await fetch(`.${path}`, options).catch((cause) => {
+    throw new Error(NO_CONNECTION, { cause });
+  });
+  // No view shows the refusal of an ended session, because this check replaces the document.
+  if (response.status === 401) await checkSession();
   const fields = await fieldsOf(response, parse);
   if (fields.status !== "success") {
     throw Object.assign(new Error(fields.message), { code: fields.code, status: response.status });
@@ -149,3 +172,6 @@ async function request(path, options, parse) {
 }
 
 export const workGroups = () => entriesOf("group").filter(({ state }) => state === "work");
+
+/** Returns a group's name as its clients know it. A name from Kafka may be stored in an escaped form. */
+export const groupLabel = (group) => store.entries.get(`group/${group}`)?.label ?? group;

@@ -2,7 +2,7 @@
 // remedy.
 
 import { html } from "../preact.js";
-import { store, workGroups } from "../store.js";
+import { groupLabel, store, workGroups } from "../store.js";
 import { Badge, Command } from "../shared/components.js";
 import { ago, linkTo } from "../shared/formatters.js";
 import { linkOfFinding } from "./finding_links.js";
@@ -13,31 +13,36 @@ export const SEVERITY_LABELS = {
   busy: "Busy",
   suspect: "Suspect",
   trouble: "Trouble",
+  unknown: "Unknown",
 };
 
 /**
  * Shows a `trilog` command for the cluster of this page. `words` holds the command's arguments, and
- * `rest` those that must come after all flags.
+ * `group` is a group that follows all flags.
  */
-export function ClientCommand({ words, rest = "" }) {
+export function ClientCommand({ words, group }) {
   const { bootstrap = "" } = store.entries.get("cluster") ?? {};
-  return html`<${Command} text=${`trilog ${words}${bootstrap}${rest}`} />`;
+  const last = group === undefined ? "" : ` ${groupWord(group)}`;
+  return html`<${Command} text=${`trilog ${words}${bootstrap}${last}`} />`;
 }
 
-/** Returns a name as an argument of a command, which would take a leading dash for a flag. */
-export function argumentWord(name) {
-  return name.startsWith("-") ? `-- ${name}` : name;
+/** Returns a group as the last argument of a command, which would take a leading dash for a flag. */
+function groupWord(group) {
+  const name = groupLabel(group);
+  const word = /^[\w.:@%+=,/-]+$/.test(name) ? name : `'${name.replaceAll("'", `'\\''`)}'`;
+  return name.startsWith("-") ? `-- ${word}` : word;
 }
 
-/**
- * Shows the findings, with `children` after the first finding. `level` is the overall severity,
- * which may be worse than that of the findings.
- */
-export function Findings({ findings: [first, ...otherFindings], level = first.level, children }) {
+/** Shows the findings, with `children` after the first finding. */
+export function Findings({ findings: [first, ...otherFindings], children }) {
+  const isKnown = store.link !== "lost";
+  const level = isKnown ? first.level : "unknown";
   return html`
     <section class="card headline ${level}" aria-live="polite">
       <h2>
-        <${Badge} state=${level}>${SEVERITY_LABELS[level]}<//> ${first.text}.</h2>
+        <${Badge} state=${level}>${SEVERITY_LABELS[level]}<//>${isKnown
+          ? " "
+          : " The last diagnosis was: "}${first.text}.</h2>
       <${Reason} ...${first} />
       ${children}
       ${otherFindings.length > 0 && html`<ul class="findings">${

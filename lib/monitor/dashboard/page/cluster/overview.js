@@ -13,6 +13,7 @@ import { Badge, Note, Sparkline } from "../shared/components.js";
 import {
   ago,
   bytes,
+  counted,
   duration,
   formatCompact,
   formatInteger,
@@ -54,7 +55,7 @@ export function Overview() {
 
 /** Shows the findings, except those that appear with the queues of `listedGroups`. */
 function Headline({ listedGroups }) {
-  const { findings: all, healthy, more: omittedCount, stale } = store.entries.get("cluster");
+  const { findings: all, healthy, more: omittedCount } = store.entries.get("cluster");
   const unlisted = all.filter(({ queue }) => !listedGroups.includes(queue?.group));
   const findings = unlisted.every(({ level }) => level === "warning")
     ? [healthy, ...unlisted]
@@ -62,7 +63,6 @@ function Headline({ listedGroups }) {
   return html`
     <${Findings} findings=${findings}>
       <${TopicBars} />
-      ${stale && html`<p class="small">This page shows the last state known to ${store.by}.</p>`}
       ${omittedCount > 0 &&
         html`<p class="small soft">and ${omittedCount} more: <code>trilog explain</code></p>`}
     <//>
@@ -78,7 +78,7 @@ export function MetricList({ kind, role, heardMs, syncP99Ms, commitP99Ms, ...det
   const rows = kind === "manager"
     ? [["Role", role], [
       "Lag",
-      details.behind === null ? "–" : `${formatInteger(details.behind)} entries`,
+      details.behind === null ? "–" : counted(details.behind, "entry", "entries"),
     ]]
     : [["Leaders", formatInteger(details.led)], ["Replicas", formatInteger(details.hosted)]];
   if (kind === "broker" && role !== undefined) rows.unshift(["Manager", role]);
@@ -174,8 +174,8 @@ function Replicas({ servers }) {
   }</div>${
     topics.size > visibleTopics.length &&
     html`<button type="button" onClick=${() => setShowAll(true)}>Show ${
-      formatInteger(topics.size - visibleTopics.length)
-    } more topics</button>`
+      counted(topics.size - visibleTopics.length, "more topic")
+    }</button>`
   }</section>`;
 }
 
@@ -206,7 +206,7 @@ function TopicReplicas({ topic, rows, brokers }) {
     ${
     rows.length > visibleRows.length &&
     html`<button type="button" onClick=${() => setShowAll(true)}>Show ${
-      rows.length - visibleRows.length
+      formatInteger(rows.length - visibleRows.length)
     } more</button>`
   }</div>`;
 }

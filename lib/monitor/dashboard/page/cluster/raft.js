@@ -2,35 +2,38 @@
 // events. A frame is the set of the nodes' responses to one poll.
 
 import { html, useEffect, useState } from "../preact.js";
-import { callApi, entriesOf } from "../store.js";
-import { Failure, Note, options, Waiting } from "../shared/components.js";
-import { formatInteger, formatTimestamp, time } from "../shared/formatters.js";
+import { callApi, entriesOf, serverNowMs } from "../store.js";
+import { Note, options, Waiting } from "../shared/components.js";
+import { formatInteger, linkTo } from "../shared/formatters.js";
+import { localParts, time, zoneAt } from "../shared/times.js";
 import { useResponse } from "../shared/requests.js";
 
 const POLL_INTERVAL_MS = 300;
 /** The number of frames that can be replayed, which covers two minutes. */
 const MAX_FRAMES = 400;
 const MAX_EVENTS = 60;
+const MAX_CHOICES = 1_000;
 const SPEEDS = { live: 1, "0.5x": 0.5, "0.1x": 0.1 };
+
+const LIVE = { atMs: null, speed: "live" };
 
 const COLORS = { vote: "vote", append: "append", heartbeat: "heartbeat" };
 const colorOf = (kind) => COLORS[kind.split("_")[0]] ?? "other";
 
 export function Raft({ segments, subjects }) {
-  const [selected, setSelected] = useState(segments.join("/") || null);
-  const choices = subjects ?? [
+  const listed = subjects ?? [
     "managers",
-    ...entriesOf("partition").map(({ topic, partition }) => `${topic}/${partition}`).slice(
-      0,
-      1_000,
-    ),
+    ...entriesOf("partition").slice(0, MAX_CHOICES).map(({ id }) => id),
   ];
-  const subject = choices.includes(selected) ? selected : choices[0];
+  const subject = segments.join("/") || listed[0];
+  const choices = [...new Set([...listed, subject])];
+  const choose = ({ target }) => location.hash = linkTo("raft", ...target.value.split("/"));
   return html`
     <section class="card">
       <div class="row"><h2>Raft group</h2>
-          <label><span class="hidden">Group</span><select value=${subject} onChange=${(event) =>
-            setSelected(event.target.value)}>${options(choices)}</select></label></div>
+          <label><span class="hidden">Group</span><select value=${subject} onChange=${choose}>${options(
+            choices,
+          )}</select></label></div>
       <${Group} key=${subject} subject=${subject} />
     </section>
   `;
@@ -39,46 +42,43 @@ export function Raft({ segments, subjects }) {
 /** Polls all nodes and keeps their responses as frames. */
 function useFrames(subject) {
   const path = `/dashboard/raft?subject=${encodeURIComponent(subject)}`;
-  const { answer: response, failure } = useResponse(
-    path,
-    POLL_INTERVAL_MS,
-    async ({ frames = [], seen = new Map() } = {}) => {
-      const after = [...seen].map(([name, sequence]) => `${name}:${sequence}`).join();
-      const { nodes } = await callApi(`${path}&after=${encodeURIComponent(after)}`);
-      for (const { name, events = [] } of nodes) {
-        seen.set(name, events.at(-1)?.sequence ?? seen.get(name) ?? 0);
-      }
-      const frame = { nodes, atMs: Date.now(), isFirst: frames.length === 0 };
-      return { frames: [...frames.slice(1 - MAX_FRAMES), frame], seen };
-    },
-  );
+  const read = async ({ frames = [], seen = new Map() } = {}) => {
+    const after = [...seen].map(([name, sequence]) => `${name}:${sequence}`).join();
+    const { nodes } = await callApi(`${path}&after=${encodeURIComponent(after)}`);
+    for (const { name, events = [] } of nodes) {
+      seen.set(name, events.at(-1)?.sequence ?? seen.get(name) ?? 0);
+    }
+    const frame = { nodes, atMs: serverNowMs(), isFirst: frames.length === 0 };
+    return { frames: [...frames.slice(1 - MAX_FRAMES), frame], seen };
+  };
+  const options = { read, isRecording: true };
+  const { answer: response, failure } = useResponse(path, POLL_INTERVAL_MS, options);
   return { frames: response?.frames ?? [], failure };
 }
 
 function Group({ subject }) {
   const { frames, failure } = useFrames(subject);
-  /** The time of the frame that is shown, or null for the newest. */
-  const [atMs, setAtMs] = useState(null);
-  const [speed, setSpeed] = useState("live");
+  /** `atMs` is the time of the frame that is shown, or null for the newest. */
+  const [{ atMs, speed }, setReplay] = useState(LIVE);
   const [withHeartbeats, setWithHeartbeats] = useState(false);
-  const isPlaying = atMs !== null && speed !== "live";
   useEffect(() => {
-    if (!isPlaying) return;
-    const timer = setInterval(
-      () => setAtMs((now) => now + POLL_INTERVAL_MS * SPEEDS[speed]),
-      POLL_INTERVAL_MS,
-    );
+    if (speed === "live") return;
+    const advance = (replay) =>
+      replay.speed === "live"
+        ? replay
+        : { ...replay, atMs: replay.atMs + POLL_INTERVAL_MS * SPEEDS[replay.speed] };
+    const timer = setInterval(() => setReplay(advance), POLL_INTERVAL_MS);
     return () => clearInterval(timer);
-  }, [isPlaying, speed]);
+  }, [speed]);
   if (frames.length === 0) {
     return html`<${Waiting} failure=${failure} text="Loading the nodes' state …" />`;
   }
   const frameIndex = atMs === null ? -1 : frames.findLastIndex((frame) => frame.atMs <= atMs);
   const at = atMs === null ? frames.length - 1 : Math.max(0, frameIndex);
-  const show = (index) => {
-    setSpeed("live");
-    setAtMs(frames[Math.max(0, Math.min(index, frames.length - 1))].atMs);
-  };
+  const show = (index) =>
+    setReplay({ ...LIVE, atMs: frames[Math.max(0, Math.min(index, frames.length - 1))].atMs });
+  const play = ({ target: { value } }) =>
+    setReplay(value === "live" ? LIVE : { speed: value, atMs: atMs ?? frames[0].atMs });
   const { nodes, isFirst } = frames[at];
   const names = new Map(
     nodes.flatMap((node) => node.nodes ?? []).map(({ id, name }) => [id, name]),
@@ -89,22 +89,21 @@ function Group({ subject }) {
     left.atMs - right.atMs
   ).slice(-MAX_EVENTS).reverse();
   return html`
-    <div class="row controls">
+    <div class="row controls" data-repeats>
       <button type="button" onClick=${() =>
-        atMs === null ? show(at) : setAtMs(null)}>${atMs === null ? "Pause" : "Live"}</button>
+        atMs === null ? show(at) : setReplay(LIVE)}>${atMs === null ? "Pause" : "Live"}</button>
       <button type="button" onClick=${() => show(at - 1)}>Step back</button>
       <button type="button" onClick=${() => show(at + 1)}>Step</button>
-      <label>Play <select value=${speed} onChange=${(event) => {
-        setSpeed(event.target.value);
-        setAtMs(event.target.value === "live" ? null : atMs ?? frames[0].atMs);
-      }}>${options(Object.keys(SPEEDS))}</select></label>
+      <label>Play <select value=${speed} onChange=${play}>${options(
+        Object.keys(SPEEDS),
+      )}</select></label>
       <label
         class="wide"><span class="hidden">Moment</span><input type="range" min="0" max=${frames
           .length - 1} value=${at}
             onInput=${(event) => show(Number(event.target.value))} /></label>
       <span class="small soft mono">${time(frames[at].atMs)}</span>
     </div>
-    <${Failure} text=${failure} />
+
     <p class="legend small soft">Messages since the last update: <b class="append">entries</b>,
       heartbeats, <b class="vote">votes</b>. A larger dot means more messages.</p>
     <div class="raft">
@@ -112,7 +111,7 @@ function Group({ subject }) {
       <div>
         <${LogTable} nodes=${nodes} />
         <div class="row">
-          <h3>Events</h3>
+          <h3>Events</h3><span class="small soft">in ${zoneAt(frames[at].atMs)}</span>
           <label class="push small"><input type="checkbox" checked=${withHeartbeats}
               onChange=${(event) => setWithHeartbeats(event.target.checked)} /> Heartbeats</label>
         </div>
@@ -280,10 +279,8 @@ function EventList({ events, names }) {
       events.map(({ name, sequence, atMs, kind, to, text }) =>
         html`
           <li key=${`${name} ${sequence}`}
-            class=${kind in VERBS ? "election" : ""}><span class="soft">${formatTimestamp(atMs)
-              .slice(
-                11,
-              )}</span> <b>${name}</b> ${VERBS[kind] ??
+            class=${kind in VERBS ? "election" : ""}><span class="soft">${localParts(atMs)
+              .clock}.${localParts(atMs).fraction}</span> <b>${name}</b> ${VERBS[kind] ??
               kind.replace("_", " ")}${to === null ? "" : ` to ${names.get(to) ?? to}`} ${text}</li>
         `
       )

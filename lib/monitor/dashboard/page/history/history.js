@@ -2,17 +2,12 @@
 // view has a timeline of the last day, and shows the state at any selected time.
 
 import { html, useState } from "../preact.js";
-import { store } from "../store.js";
-import { Badge, Failure, Note, options, Waiting } from "../shared/components.js";
-import {
-  duration,
-  formatCompact,
-  formatInteger,
-  formatTimestamp,
-  linkTo,
-} from "../shared/formatters.js";
-import { metricsAt, stateAt, useHistory } from "./past.js";
-import { Timeline } from "./timeline.js";
+import { groupLabel, serverNowMs } from "../store.js";
+import { Badge, Note, options, Waiting } from "../shared/components.js";
+import { duration, formatCompact, formatInteger, linkTo } from "../shared/formatters.js";
+import { time, zoneAt } from "../shared/times.js";
+import { metricsAt, stateAt, useHistory, useStates } from "./past.js";
+import { describeOperation, GAPS, gapsOf, Timeline } from "./timeline.js";
 import { Bars } from "../cluster/topic_bars.js";
 import { SEVERITY_LABELS } from "../cluster/findings.js";
 
@@ -23,11 +18,16 @@ const RANGES = {
   "10 minutes": 600_000,
 };
 
+/** The limit of `history_records.ts`. */
+const MAX_RECORDED_TOPICS = 20;
+
 export function History() {
-  const { states, acts: actions, isRead, failure } = useHistory();
+  const history = useHistory();
+  const { acts: actions, isRead, failure } = history;
+  const states = useStates(history);
   const [range, setRange] = useState(null);
   const [chosenMs, choose] = useState(null);
-  const nowMs = Date.now() + store.offsetMs;
+  const nowMs = serverNowMs();
   if (states.length === 0) {
     return isRead && failure === null
       ? html`<${Note} kind="empty">No history has been recorded yet. Recording starts within a minute.<//>`
@@ -50,18 +50,35 @@ export function History() {
           setRange(event.target.value)}>${options(Object.keys(RANGES))}</select></label>
         <button type="button" disabled=${chosenMs === null} onClick=${() =>
           choose(null)}>Now</button>
-        <span class="small soft">Click the timeline, or use the arrow keys.</span></div>
+        <span class="small soft">Click the timeline, or use the arrow keys. Its times are in ${zoneAt(
+          nowMs,
+        )}.</span></div>
       <${Timeline} states=${states} acts=${actions} fromMs=${untilMs - lengthMs} untilMs=${untilMs}
         chosenMs=${chosenMs} choose=${choose} />
       <${Legend} />
-      <${Failure} text=${failure} />
+      ${actions === null &&
+        html`<p class="small soft">Seeing the operations needs the admin permission for the cluster.</p>`}
+      <${Outages} states=${states} nowMs=${nowMs} choose=${choose} />
     </section>
-    <${ClusterAtTime} state=${stateAt(states, displayedMs)} figures=${metricsAt(
-      states,
-      displayedMs,
-    )}
+    <${ClusterAtTime} state=${chosenMs === null
+      ? states.at(-1)
+      : stateAt(states, chosenMs)} figures=${metricsAt(
+        states,
+        displayedMs,
+      )}
       atMs=${chosenMs} acts=${nearbyActions} />
   `;
+}
+
+/** Lists the outages, because a short one is narrower than a pixel in the timeline of a day. */
+function Outages({ states, nowMs, choose }) {
+  const outages = gapsOf(states, nowMs).filter(({ value }) => value !== "unknown");
+  const button = ({ value, fromMs, untilMs }) =>
+    html`<button type="button" key=${fromMs} onClick=${() => choose((fromMs + untilMs) / 2)}>${`${
+      time(fromMs)
+    }, ${value === "outage" ? "for" : "up to"} ${duration(untilMs - fromMs)}`}</button>`;
+  return outages.length > 0 &&
+    html`<p class="row small outages"><strong>Outages</strong>${outages.map(button)}</p>`;
 }
 
 /** Shows the timeline's legend. The keys are the CSS classes of the marks. */
@@ -72,7 +89,9 @@ function Legend() {
     cut: "slow, disk full or unreachable",
     repairs: "repairing replicas",
     act: "operation",
-    blank: "no leading manager",
+    "act refused": "refused or failed operation",
+    outage: "no majority of managers",
+    blank: "unknown",
   };
   return html`<p class="legend small soft">${
     Object.entries(kinds).map(([kind, label]) =>
@@ -86,16 +105,14 @@ function Legend() {
  * the text of the most severe finding, and `acts` holds the audited operations near that time.
  */
 function ClusterAtTime({ state, figures, atMs, acts: actions }) {
-  const when = atMs === null
-    ? "Now"
-    : formatTimestamp(Math.round(atMs / 1_000) * 1_000).slice(0, 19);
-  if (state === undefined || state.isUnknown) {
+  const when = atMs === null ? "Now" : time(atMs);
+  if (state === undefined || state.gap) {
+    const { level, label, text } = GAPS[state?.gap ?? "unknown"];
     return html`
-      <section class="card" aria-live="polite">
-        <h2>${when}</h2>
-        <${Note} kind="empty">${state === undefined
-          ? "No history was recorded for this time."
-          : "No manager was the leader, or none was running."}<//></section>
+      <section class="card headline ${level}" aria-live="polite">
+        <h2>${when}: <${Badge} state=${level}>${label}<//> ${text}.</h2>
+        <${Operations} actions=${actions} />
+      </section>
     `;
   }
   const { said: [level, text], servers, topics } = state;
@@ -105,25 +122,25 @@ function ClusterAtTime({ state, figures, atMs, acts: actions }) {
   return html`
     <section class="card headline ${level}" aria-live="polite">
       <h2>${when}: <${Badge} state=${level}>${SEVERITY_LABELS[level]}<//> ${text}.</h2>
-        ${bars.length === 0
-          ? html`<p class="small soft">All topics accept writes.</p>`
-          : html`<${Bars} topics=${bars} />`}
-        <p class="row">${Object.entries(servers).map(([id, moment]) =>
-          html`<${ServerAtTime} key=${id} id=${id} moment=${moment} />`
-        )}</p>
-        <${Figures} ...${figures} />
-        ${actions.length > 0 &&
-          html`<ul class="small">${
-            actions.map((action) =>
-              html`<li>${
-                formatTimestamp(action.timeMs).slice(11, 19)
-              } ${action.who}: ${action.act}${
-                action.outcome === "done" ? "" : `, refused: ${action.outcome}`
-              }</li>`
-            )
-          }</ul>`}
-      </section>
+            ${bars.length === 0
+              ? html`<p class="small soft">All topics accept writes.</p>`
+              : html`<${Bars} topics=${bars} />`}
+    ${bars.length === MAX_RECORDED_TOPICS &&
+      html`<p class="small soft">A record names only the worst topics, so there may be more.</p>`}
+            <p class="row">${Object.entries(servers).map(([id, moment]) =>
+              html`<${ServerAtTime} key=${id} id=${id} moment=${moment} />`
+            )}</p>
+            <${Figures} ...${figures} />
+            <${Operations} actions=${actions} />
+          </section>
   `;
+}
+
+function Operations({ actions }) {
+  return actions.length > 0 &&
+    html`<ul class="small operations">${
+      actions.map((action) => html`<li>${describeOperation(action)}</li>`)
+    }</ul>`;
 }
 
 function ServerAtTime({ id, moment: [state, leaderCount, repairCount] }) {
@@ -138,9 +155,9 @@ function ServerAtTime({ id, moment: [state, leaderCount, repairCount] }) {
 function Figures({ rate, groups }) {
   return html`<p class="small soft">${rate !== null && `${formatCompact(rate)} messages/s.`}${
     groups.map(({ group, topic, forMs }) =>
-      html`<span key=${`${group} ${topic}`}>${" "}<a href=${
-        linkTo("groups", group)
-      }>${group}</a>${` was ${duration(forMs)} behind in ${topic}.`}</span>`
+      html`<span key=${`${group} ${topic}`}>${" "}<a href=${linkTo("groups", group)}>${
+        groupLabel(group)
+      }</a>${` was ${duration(forMs)} behind in ${topic}.`}</span>`
     )
   }</p>`;
 }

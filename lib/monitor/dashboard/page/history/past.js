@@ -3,56 +3,91 @@
 // holds the history records (`moments`) and the audited operations (`acts`). A record's `behind`
 // holds the lag of consumer groups in milliseconds, by `GROUP TOPIC`.
 
+import { useMemo } from "../preact.js";
 import { useResponse } from "../shared/requests.js";
-import { callApi } from "../store.js";
+import { callApi, serverNowMs, store } from "../store.js";
 
-const POLL_INTERVAL_MS = 10_000;
+const POLL_INTERVAL_MS = 5_000;
+/** A record is stored about every minute, so nothing is known about a longer gap than this. */
+const MAX_GAP_MS = 100_000;
+/** A record's measurements describe at most this time before it. */
+export const MEASURED_MS = 70_000;
+const NO_HISTORY = { moments: [], acts: [] };
+
 /**
- * A record is stored every minute, so a longer gap than this means that no manager was the leader.
+ * Returns a state that has no record. Its `gap` is `outage` if the managers had no leader,
+ * `before_outage` if they lost it at an unknown time in this state, and otherwise `unknown`.
  */
-const MAX_GAP_MS = 150_000;
-const DAY_MS = 86_400_000;
+const gapAfter = (record, gap, fromMs = null) => ({
+  gap,
+  timeMs: Math.max(record.timeMs + 1, fromMs ?? 0),
+});
 
 /** Expands the records, each of which holds only the changes since the previous one. */
-function expandRecords(moments) {
+export function expandRecords(moments) {
   const states = [];
-  for (const moment of moments) {
-    const before = states.at(-1);
-    if (before !== undefined && moment.timeMs - before.timeMs > MAX_GAP_MS) {
-      states.push({ timeMs: before.timeMs + MAX_GAP_MS / 2, isUnknown: true });
+  let before = null;
+  for (const { rate = null, behind = null, outageMs, said, servers, topics, timeMs } of moments) {
+    if (before !== null) {
+      const fromMs = timeMs - (outageMs ?? 0);
+      if (outageMs === null) states.push(gapAfter(before, "before_outage"));
+      else if (fromMs - before.timeMs > MAX_GAP_MS) states.push(gapAfter(before, "unknown"));
+      if (outageMs > 0) states.push(gapAfter(before, "outage", fromMs));
     }
-    const { rate = null, behind = null, jobs: _, moreJobs: _more, ...parts } = moment;
-    const previous = before ?? {};
-    states.push({ ...previous, ...parts, isUnknown: false, figures: { rate, behind } });
+    // The managers drop the oldest records, so the first ones may lack their earlier parts.
+    if (before === null && !(said && servers && topics)) continue;
+    const parts = { ...said && { said }, ...servers && { servers }, ...topics && { topics } };
+    states.push(before = { ...before, ...parts, timeMs, figures: { rate, behind } });
   }
-  return states.filter(({ servers, isUnknown }) => servers !== undefined || isUnknown);
+  return states;
 }
 
 /**
- * Returns the records and the states, oldest first, and the audited operations. Each state lasts until the next.
+ * Returns the states after the last record. `outage` is the last one that the page's server has
+ * observed, and `knownUntilMs` is the time until which the page has all records.
  */
-export function useHistory() {
-  const { answer: response, failure } = useResponse(
-    "/dashboard/history",
-    POLL_INTERVAL_MS,
-    fetchNewRecords,
-  );
-  const { moments, acts: actions } = response ?? EMPTY_HISTORY;
-  const isRead = response !== null;
-  return { moments, states: expandRecords(moments), acts: actions, isRead, failure };
+export function statesAfter(last, outage, knownUntilMs, nowMs) {
+  if (last === undefined) return [];
+  if (outage && (outage.untilMs === null || outage.noticedMs > last.timeMs)) {
+    const { fromMs, noticedMs, untilMs } = outage;
+    return [
+      ...fromMs === null ? [gapAfter(last, "before_outage")] : [],
+      gapAfter(last, "outage", fromMs ?? noticedMs),
+      ...untilMs === null ? [] : [gapAfter(last, "unknown", untilMs)],
+    ];
+  }
+  if (knownUntilMs - last.timeMs > MAX_GAP_MS) return [gapAfter(last, "unknown")];
+  return knownUntilMs < nowMs ? [gapAfter(last, "unknown", knownUntilMs)] : [];
 }
 
-const EMPTY_HISTORY = { moments: [], acts: [] };
-
-async function fetchNewRecords(previous = EMPTY_HISTORY) {
-  const response = await callApi(
-    `/dashboard/history?after=${previous.moments.at(-1)?.timeMs ?? 0}`,
-  );
-  const isRecent = ({ timeMs }) => timeMs > Date.now() - DAY_MS;
+async function fetchNewRecords(previous = NO_HISTORY) {
+  const afterMs = previous.moments.at(-1)?.timeMs ?? 0;
+  const { moments, acts } = await callApi(`/dashboard/history?after=${afterMs}`);
   return {
-    moments: [...previous.moments, ...response.moments],
-    acts: response.acts && [...previous.acts ?? [], ...response.acts].filter(isRecent),
+    moments: moments.length === 0 ? previous.moments : [...previous.moments, ...moments],
+    acts,
   };
+}
+
+/** Returns the records, oldest first, and the audited operations, which are null if they are hidden. */
+export function useHistory() {
+  const { answer, ...read } = useResponse("/dashboard/history", POLL_INTERVAL_MS, {
+    read: fetchNewRecords,
+  });
+  return { ...answer ?? NO_HISTORY, isRead: answer !== null, ...read };
+}
+
+/** Returns the states of a history until now, oldest first. Each lasts until the next. */
+export function useStates({ moments, atMs, failure }) {
+  const recorded = useMemo(() => expandRecords(moments), [moments]);
+  const nowMs = serverNowMs();
+  const isCurrent = failure === null && store.link === "live";
+  const { outage } = store.entries.get("cluster");
+  const recent = statesAfter(recorded.at(-1), outage, isCurrent ? nowMs : atMs, nowMs);
+  const lostMs = store.newsMs + store.offsetMs;
+  // An outage may have ended since the server last answered.
+  const isCutOff = store.link === "lost" && recent.at(-1)?.gap === "outage";
+  return [...recorded, ...recent, ...isCutOff ? [gapAfter(recent.at(-1), "unknown", lostMs)] : []];
 }
 
 /** Returns the state at a time, or undefined if none is known. */
@@ -62,11 +97,9 @@ export function stateAt(states, timeMs) {
 
 /** Returns the message rate and the lagging groups at a time, longest lag first. */
 export function metricsAt(states, timeMs) {
-  const hasMetrics = ({ figures }) => figures !== undefined && figures.behind !== null;
-  // A record's metrics describe the minute before it.
-  const next = states.find((state) => state.timeMs >= timeMs && hasMetrics(state));
-  const { rate, behind } = (next ?? states.findLast(hasMetrics))?.figures ??
-    { rate: null, behind: null };
+  const isNear = (state) => state.figures?.behind && Math.abs(state.timeMs - timeMs) <= MEASURED_MS;
+  const next = states.find((state) => state.timeMs >= timeMs && isNear(state));
+  const { rate = null, behind = null } = (next ?? states.findLast(isNear))?.figures ?? {};
   const groups = Object.entries(behind ?? {}).map(([names, forMs]) => {
     const [group, topic] = names.split(" ");
     return { group, topic, forMs };

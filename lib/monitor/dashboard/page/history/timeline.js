@@ -2,7 +2,9 @@
 // administrative operations, and charts of message rate and consumer lag.
 
 import { html, useEffect, useRef, useState } from "../preact.js";
-import { duration, formatCompact, time } from "../shared/formatters.js";
+import { duration, formatCompact } from "../shared/formatters.js";
+import { localParts, time } from "../shared/times.js";
+import { MEASURED_MS } from "./past.js";
 
 /**
  * The minimum width of the name column. `MAX_NAME_FRACTION` is its maximum fraction of the total width.
@@ -20,6 +22,30 @@ const CHARACTER_WIDTH = 7;
  * its data (`lost`).
  */
 const DOWN_STATES = new Set(["gone", "silent", "lost"]);
+
+/** How each kind of state without a record is shown. `kind` is the CSS class of its box. */
+export const GAPS = {
+  outage: {
+    kind: "outage",
+    level: "trouble",
+    label: "Outage",
+    text: "The managers had no majority or no leader",
+  },
+  before_outage: {
+    kind: "outage unsure",
+    level: "trouble",
+    label: "Outage",
+    text:
+      "The managers had no majority or were not running, for all of this period or its last part",
+  },
+  unknown: { kind: "blank", level: "unknown", label: "Unknown", text: "This time has no record" },
+};
+
+export const gapsOf = (states, untilMs) => spansOf(states, untilMs, ({ gap = null }) => gap);
+
+export function describeOperation({ timeMs, who, act, outcome }) {
+  return `${time(timeMs)} ${who}: ${act}${outcome === "done" ? "" : `, not done: ${outcome}`}`;
+}
 
 export function useWidth() {
   const box = useRef(null);
@@ -77,7 +103,7 @@ function layoutOf(servers, width) {
 }
 
 function ServerRow({ id, top, nameHeight, states, untilMs, x, right }) {
-  const serverSample = ({ servers, isUnknown }) => isUnknown ? undefined : servers[id];
+  const serverSample = ({ servers }) => servers?.[id];
   const unhealthySpans = spansOf(states, untilMs, (state) => {
     const [serverState = "alive"] = serverSample(state) ?? [];
     return serverState === "alive" ? null : serverState;
@@ -129,7 +155,7 @@ function Plot({ title, zero, format, states, valueOf, top, x, right }) {
   const maximum = Math.max(...points.map(({ figures }) => valueOf(figures)), 0);
   const bottom = top + CHART_HEIGHT;
   const bars = points.map((state, at) => {
-    const fromMs = Math.max(points[at - 1]?.timeMs ?? -Infinity, state.timeMs - 70_000);
+    const fromMs = Math.max(points[at - 1]?.timeMs ?? -Infinity, state.timeMs - MEASURED_MS);
     const height = maximum === 0 ? 0 : valueOf(state.figures) / maximum * CHART_HEIGHT;
     const [left, until] = [x(fromMs), x(state.timeMs)].map((value) => value.toFixed(1));
     return `M${left} ${bottom}V${(bottom - height).toFixed(1)}H${until}V${bottom}Z`;
@@ -152,7 +178,7 @@ function Axis({ fromMs, untilMs, x, y, right }) {
   const marks = [];
   for (let atMs = first; atMs < untilMs; atMs += stepMs) marks.push(atMs);
   return marks.map((atMs) =>
-    html`<text class="time" x=${x(atMs)} y=${y}>${time(atMs).slice(0, 5)}</text>`
+    html`<text class="time" x=${x(atMs)} y=${y}>${localParts(atMs).clock.slice(0, 5)}</text>`
   );
 }
 
@@ -179,8 +205,10 @@ function OperationsRow({ operations, top, left, right, x }) {
     <line class="grid" x1=${left} x2=${right} y1=${bottom} y2=${bottom} />
     ${operations.map((operation) =>
       html`
-        <circle class="act" cx=${x(operation.timeMs)} cy=${top + 13} r="4">
-          <title>${time(operation.timeMs)} ${operation.who}: ${operation.act}</title>
+        <circle class=${operation.outcome === "done" ? "act" : "act refused"} cx=${x(
+          operation.timeMs,
+        )} cy=${top + 13} r="4">
+          <title>${describeOperation(operation)}</title>
         </circle>
       `
     )}
@@ -207,7 +235,7 @@ export function Timeline({ states, acts: actions, fromMs, untilMs, chosenMs, cho
   const rateTop = operationsTop + ROW_HEIGHT + GAP;
   const lagTop = rateTop + CHART_HEIGHT + GAP;
   const bottom = lagTop + CHART_HEIGHT;
-  const gaps = spansOf(visibleStates, untilMs, ({ isUnknown }) => isUnknown ? "unknown" : null);
+  const gaps = gapsOf(visibleStates, untilMs);
   const pick = ({ clientX, currentTarget }) => {
     const at = clientX - currentTarget.getBoundingClientRect().left;
     if (at >= left) choose(fromMs + (at - left) / (right - left) * (untilMs - fromMs));
@@ -240,7 +268,7 @@ export function Timeline({ states, acts: actions, fromMs, untilMs, chosenMs, cho
           ${gaps.map((span) =>
             html`
               <${Box} x=${x} span=${span} top=${0} height=${operationsTop}
-                kind="blank" title="No leading manager" />
+                kind=${GAPS[span.value].kind} title=${GAPS[span.value].text} />
             `
           )}
           <${Plot} title="Messages/s" format=${formatCompact} states=${visibleStates}

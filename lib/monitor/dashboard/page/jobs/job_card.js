@@ -3,9 +3,11 @@
 // Text from a producer or a worker is always inserted as a DOM text node, never as HTML.
 
 import { html } from "../preact.js";
+import { attempt, openDialog } from "../shared/actions.js";
 import { Body, RelativeTime } from "../shared/components.js";
-import { bodyOf, formatInteger, linkTo, previewOf } from "../shared/formatters.js";
-import { CancelDialog, RETRY_LABELS, retryJob } from "./job_forms.js";
+import { bodyOf, counted, formatInteger, linkTo, previewOf } from "../shared/formatters.js";
+import { failuresOf, failuresText, renumbered } from "./attempts.js";
+import { CancelDialog, retryJob } from "./job_changes.js";
 import { Lifetime, ObstacleNote, stateClassOf } from "./job_lifetime.js";
 import { UnfinishedJobLog } from "./job_log.js";
 import { printable, progressParts } from "./job_text.js";
@@ -14,17 +16,23 @@ import { TimelineView, useTimeline } from "./job_timeline.js";
 import { STATES } from "../queues/queue_list.js";
 import { RerunDialog } from "./rerun_forms.js";
 import { SignalDialog } from "./signal_form.js";
-import { suspensionReason } from "./wait_reasons.js";
+import { WakeDialog } from "./wake_form.js";
+import { openChildrenOf, suspensionReason } from "./wait_reasons.js";
 
 /** The timeline shows the link in this header. */
 const PARENT_HEADER = "trilog-parent";
 
+/** The label of the retry button, for each state in which a job can be retried. */
+const RETRY_LABELS = { dead: "Retry", delayed: "Run now", suspended: "Run now" };
+
 /** Shows a job. `toggle` expands or collapses it, and is omitted if the job is always expanded. */
-export function JobCard({ job, group, actions, showsState, isOpen, toggle }) {
-  const { state, priority, progress = null, errors } = job;
-  const { hasSteps, hasLogs, mayConsume, sendableTopics, limits } = actions;
-  const { answer: timeline, failure } = useTimeline(group, job, isOpen, actions);
-  const wait = state === "suspended" ? timeline && suspensionReason(timeline) : actions.waitOf(job);
+export function JobCard({ job, abilities, showsState, isOpen, toggle }) {
+  const { group, state, priority, progress = null, errors } = job;
+  const { hasSteps, hasLogs, mayConsume, sendableTopics, limits } = abilities;
+  const { answer: timeline, failure } = useTimeline(job, isOpen, hasSteps);
+  const wait = state === "suspended"
+    ? timeline && suspensionReason(timeline)
+    : abilities.waitOf(job);
   const maySend = sendableTopics.includes(job.address.split("/")[0]);
   const mayRepair = state === "dead" && mayConsume;
   const { lifetime = null } = timeline ?? {};
@@ -37,23 +45,28 @@ export function JobCard({ job, group, actions, showsState, isOpen, toggle }) {
   const effect = (label) =>
     html`<p class="small soft effect-of"><strong>${label}</strong>${` ${effects[label]}`}</p>`;
   const rerun = () =>
-    actions.open(RerunDialog, { group, address: job.address, state, effect: effects["Run again"] });
+    openDialog(RerunDialog, { group, address: job.address, state, effect: effects["Run again"] });
+  const retry = () =>
+    state === "suspended"
+      ? openDialog(WakeDialog, { job, timeline, mayWake: maySend })
+      : attempt(() => retryJob(job));
+  const openChildren = timeline && openChildrenOf(timeline);
   return html`
     <li class="job ${stateClassOf(job)}">
       <div class="row">
-        <${Identity} job=${job} group=${group} stateTitle=${showsState && STATES[state]} />
+        <${Identity} job=${job} stateTitle=${showsState && STATES[state]} />
         ${priority !== "normal" && html`<span class="tag">${priority} priority</span>`}
         <${Facts} facts=${[wait, ...factsOf(job)]} />
         <span class="row push job-actions">
           ${toggle &&
             html`<button type="button" aria-expanded=${isOpen} onClick=${toggle}>Details</button>`}
           ${hasSteps && maySend &&
-            button("Signal", () => actions.open(SignalDialog, { group, job }))}
+            button("Signal", () => openDialog(SignalDialog, { job }))}
           ${mayRetry &&
-            button(RETRY_LABELS[state], () => actions.attempt(() => retryJob(group, job)))}
+            button(RETRY_LABELS[state], retry)}
           ${mayRerun && button("Run again", rerun)}
           ${mayConsume &&
-            button("Cancel", () => actions.open(CancelDialog, { group, job, hasSteps }))}
+            button("Cancel", () => openDialog(CancelDialog, { job, hasSteps, openChildren }))}
         </span>
       </div>
       <${ObstacleNote} obstacle=${job.obstacle} />
@@ -61,7 +74,7 @@ export function JobCard({ job, group, actions, showsState, isOpen, toggle }) {
       ${isOpen && mayRepair && mayRetry && effect("Retry")}
       ${isOpen && mayRerun && effect("Run again")}
       ${timeline !== null &&
-        html`<${DeadChildren} job=${job} timeline=${timeline} isListed=${!isOpen} actions=${actions} />`}
+        html`<${DeadChildren} job=${job} timeline=${timeline} isListed=${!isOpen} mayRetry=${mayConsume} />`}
       ${timeline !== null && html`<${ChildProgress} timeline=${timeline} address=${job.address} />`}
       ${progress !== null &&
         html`<${Progress} progress=${progress} address=${job.address} isOpen=${isOpen} />`}
@@ -73,13 +86,13 @@ export function JobCard({ job, group, actions, showsState, isOpen, toggle }) {
           errors.at(-1).message !== job.obstacle?.reason &&
           html`<p class="preview error">${previewOf({ text: errors.at(-1).message })}</p>`}
       `}
-      ${isOpen && hasLogs && mayConsume && html`<${UnfinishedJobLog} group=${group} job=${job} />`}
+      ${isOpen && hasLogs && mayConsume && html`<${UnfinishedJobLog} job=${job} />`}
     </li>
   `;
 }
 
 /** Shows a job's address, id and key, and its state if `stateTitle` is given. */
-export function Identity({ job: { address, id, key = null }, group, stateTitle }) {
+export function Identity({ job: { group, address, id, key = null }, stateTitle }) {
   const link = linkTo("jobs", group, "job", ...address.split("/"));
   return html`
     <a class="mono address" href=${link}>${address}</a>
@@ -92,13 +105,11 @@ export function Identity({ job: { address, id, key = null }, group, stateTitle }
 export const moment = (label, time) =>
   time !== null && html`${label} <${RelativeTime} time=${time} />`;
 
-export const countAttempts = (count) => `${formatInteger(count)} attempt${count === 1 ? "" : "s"}`;
-
 function factsOf(job) {
-  const { state, attempts } = job;
+  const { state } = job;
   return [
     moment("sent", job.time),
-    attempts > 0 && countAttempts(attempts),
+    failuresText(job),
     state === "delayed" && moment("runs", job.ready_at),
     state === "suspended" && moment("deadline", job.ready_at),
     state === "dead" && moment("died", job.died_at),
@@ -117,13 +128,19 @@ function ChildProgress({ timeline, address }) {
   const { children = [] } = timeline.steps.findLast(({ kind }) => kind === "children") ?? {};
   if (children.length === 0) return null;
   const ended = children.filter(({ state }) => state !== null);
-  const { length: done } = ended.filter(({ state }) => state === "done");
-  const [total, dead] = [children.length, ended.length - done].map(formatInteger);
+  const { done: { length: done } = [], dead = [], ...others } = Object.groupBy(
+    ended,
+    ({ state }) => state,
+  );
+  const failures = Object.entries({ dead, ...others })
+    .map(([state, { length }]) => `, ${formatInteger(length)} ${state}`).join("");
   return html`
     <div class="job-progress child-progress small">
       <progress max=${children
         .length} value=${done} aria-label=${`Children of ${address}`}></progress>
-      <span>${`${formatInteger(done)} of ${total} children done, ${dead} dead`}</span>
+      <span>${`${formatInteger(done)} of ${
+        counted(children.length, "child", "children")
+      } done${failures}`}</span>
     </div>
   `;
 }
@@ -149,8 +166,7 @@ function Details({ job }) {
         <${Body} ...${bodyOf(job)} />
         <${KeyAndHeaders} job=${job} />
       </div>
-      <${Attempts} errors=${job.errors} failures=${job.attempts -
-        Number(job.state === "running")} />
+      <${Attempts} job=${job} />
     </div>
   `;
 }
@@ -190,21 +206,21 @@ function Attempt({ attempt, time, worker, message, stack, isOpen }) {
 
 /**
  * Shows the errors of the failed attempts, newest first. Only the newest has its stack expanded.
- * `failures` is the number of attempts that are known to have failed.
+ * With `isHidden`, the user may not read the errors that are missing.
  */
-export function Attempts({ errors, failures }) {
-  const attempt = (error, at) =>
+export function Attempts({ job, isHidden = false }) {
+  const [errors, failures] = [renumbered(job.errors), failuresOf(job)];
+  const item = (error, at) =>
     html`<${Attempt} key=${`${error.attempt} ${error.time}`} ...${error} isOpen=${at === 0} />`;
+  const note = failures === 0 ? "No attempt has failed." : errors.length < failures &&
+    `The ${errors.length === 0 ? "" : "other "}errors ${
+      isHidden ? "are hidden" : "were not kept"
+    }.`;
   return html`
     <div>
       <h3>Failed attempts</h3>
-      ${errors.length === 0
-        ? html`<p class="small soft">${
-          failures > 0 ? "No error was kept." : "No attempt has failed."
-        }</p>`
-        : html`<ol class="attempts">${errors.toReversed().map(attempt)}</ol>`}
-      ${errors.length > 0 && errors.length < failures &&
-        html`<p class="small soft">The errors of the other attempts were not kept.</p>`}
+      ${errors.length > 0 && html`<ol class="attempts">${errors.toReversed().map(item)}</ol>`}
+      ${note && html`<p class="small soft">${note}</p>`}
     </div>
   `;
 }

@@ -3,15 +3,17 @@
 
 import { html } from "../preact.js";
 import { readExactly } from "../store.js";
-import { Failure, Note, options, Waiting } from "../shared/components.js";
-import { formatInteger } from "../shared/formatters.js";
+import { openDialog } from "../shared/actions.js";
+import { Note, options, Waiting } from "../shared/components.js";
+import { counted } from "../shared/formatters.js";
 import { useResponse } from "../shared/requests.js";
-import { BulkDialog, RETRY_LABELS } from "./job_forms.js";
+import { BULK_RETRIES, BulkDialog, isFiltered } from "./bulk_changes.js";
 import { findByAddress } from "./job_lookup.js";
 import {
   AnyJobCard,
+  filterControl,
   JobPage,
-  NOT_FOUND_HINT,
+  notFoundHint,
   POLL_INTERVAL_MS,
   SearchForm,
   useJobPages,
@@ -29,69 +31,62 @@ const EMPTY_TEXTS = {
 };
 
 /** Lists the jobs of `jobKey`, or those of all keys if it is null. */
-export function JobList({ queue, state, jobKey, actions }) {
+export function JobList({ queue, state, jobKey, abilities }) {
   const { group, topics, counts } = queue;
   const fixed = { state, ...jobKey !== null && { key: jobKey } };
-  const list = { route: "jobs", fixed, read: readExactly };
-  const pages = useJobPages(group, list, actions.revision);
+  const list = { route: "jobs", fixed, filters: ["topic", "error"], read: readExactly };
+  const pages = useJobPages(group, list);
   const { search, page } = pages;
   return html`
     ${jobKey !== null && html`<${KeyFilter} group=${group} state=${state} jobKey=${jobKey} />`}
     <div class="row toolbar">
-      <${SearchForm} label=${`Search ${state} jobs`} apply=${pages.applySearch}>
-        ${topics.length > 1 && html`<select name="topic" aria-label="Topic">
+      <${SearchForm} label=${`Search ${state} jobs`}>
+        ${topics.length > 1 && html`<select ...${filterControl("topic")} aria-label="Topic">
           <option value="">All topics</option>${options(topics)}</select>`}
-        <input type="search" name="error" aria-label="Error contains" placeholder="Error contains" />
+        <input type="search" ...${filterControl(
+          "error",
+        )} aria-label="Error contains" placeholder="Error contains" />
       <//>
-      ${search.job === undefined && page?.jobs.length > 0 && actions.mayConsume &&
+      ${search.job === undefined && page?.jobs.length > 0 && abilities.mayConsume &&
         html`<${BulkButtons} queue=${queue} filter=${{
           ...fixed,
           ...search,
-        }} actions=${actions} />`}
+        }} abilities=${abilities} />`}
     </div>
-    <${JobPage} group=${group} actions=${actions} pages=${pages} state=${state}
+    <${JobPage} group=${group} abilities=${abilities} pages=${pages} state=${state}
       empty=${jobKey === null ? EMPTY_TEXTS[state] : `No job with this key is ${state}.`} />
     ${state === "ready" && counts.unscanned > 0 && html`
       <p
-        class="small soft">${formatInteger(
-          counts.unscanned,
-        )} messages are counted as ready, but are listed only once the queue has read them.</p>
+        class="small soft">${`The count of ready jobs includes ${
+          counted(counts.unscanned, "message")
+        } that the queue has not read yet, and cannot list.`}</p>
     `}
   `;
 }
 
-function BulkButtons({ queue: { group, counts }, filter, actions }) {
-  const isFiltered = Object.keys(filter).length > 1;
-  const count = isFiltered ? null : counts[filter.state];
+function BulkButtons({ queue: { group }, filter, abilities: { hasSteps } }) {
   const button = (verb, label) =>
     html`<button type="button" onClick=${() =>
-      actions.open(BulkDialog, { group, verb, filter, count, hasSteps: actions.hasSteps })}>${
-      label.replace("%", isFiltered ? "matching" : "all")
+      openDialog(BulkDialog, { group, verb, filter, hasSteps })}>${
+      label.replace("%", isFiltered(filter) ? "matching" : "all")
     }</button>`;
   return html`<span class="row push">
-    ${
-    filter.state in RETRY_LABELS &&
-    button("retry", filter.state === "dead" ? "Retry %" : "Run % now")
-  }
+    ${filter.state in BULK_RETRIES && button("retry", BULK_RETRIES[filter.state].label)}
     ${button("cancel", "Cancel %")}</span>`;
 }
 
 /** Shows one job, and follows it through its states to its result. */
-export function SingleJob({ queue: { group }, address, actions }) {
-  const read = async (previous) =>
-    document.hidden && previous
-      ? previous
-      : { job: await findByAddress(group, address, previous?.job) };
-  const { answer, failure } = useResponse(address, POLL_INTERVAL_MS, read, actions.revision);
+export function SingleJob({ queue: { group }, address, abilities }) {
+  const read = async (previous) => ({ job: await findByAddress(group, address, previous?.job) });
+  const { answer, failure } = useResponse(address, POLL_INTERVAL_MS, { read });
   if (answer === null) return html`<${Waiting} failure=${failure} text="Loading the job …" />`;
+  if (answer.job === null) {
+    const text = `Job ${printable(address)} was not found. ${notFoundHint(abilities)}`;
+    return html`<${Note} kind="empty">${text}<//>`;
+  }
   return html`
-    <${Failure} text=${failure} />
-    ${answer.job === null
-      ? html`<${Note} kind="empty">Job ${printable(address)} was not found. ${NOT_FOUND_HINT}<//>`
-      : html`
-        <ol class="job-list">
-          <${AnyJobCard} job=${answer.job} group=${group} actions=${actions} showsState isOpen />
-        </ol>
-      `}
+    <ol class="job-list">
+      <${AnyJobCard} job=${answer.job} group=${group} abilities=${abilities} showsState isOpen />
+    </ol>
   `;
 }

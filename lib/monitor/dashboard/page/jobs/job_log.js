@@ -1,8 +1,9 @@
 // This module shows the lines that a job's handler has logged, by attempt. They are users' text.
 
 import { html, useMemo, useState } from "../preact.js";
-import { Failure } from "../shared/components.js";
-import { formatInteger, formatTimestamp } from "../shared/formatters.js";
+import { formatInteger } from "../shared/formatters.js";
+import { formatTimestamp, localParts, time, zoneAt } from "../shared/times.js";
+import { hasRestartedCount } from "./attempts.js";
 import { useResponse } from "../shared/requests.js";
 import { readHistory } from "./job_lookup.js";
 import { printable } from "./job_text.js";
@@ -11,30 +12,40 @@ import { printable } from "./job_text.js";
 const INITIAL_LINES = 500;
 
 /** `history` is the response of `readHistory`, or null while it is loading. */
-export function JobLog({ history, children }) {
+export function JobLog({ history, failure = null, children }) {
   const [showsAll, setShowsAll] = useState(false);
   const { lines = [], lines_hidden: isHidden = false } = history ?? {};
   const isCut = !showsAll && lines.length > INITIAL_LINES;
   const attempts = useMemo(() => {
     const shown = isCut ? lines.slice(-INITIAL_LINES) : lines;
-    return byAttempt(shown).map(attemptLines);
+    // A line has the servers' number of its attempt, which would contradict the page's.
+    if (history === null || hasRestartedCount(history.job.errors, history.steps)) {
+      return lineList(shown);
+    }
+    return byAttempt(shown).map((group) =>
+      html`<h4 class="small soft">Attempt ${group[0].attempt}</h4>${lineList(group)}`
+    );
   }, [history, isCut]);
   const absence = history === null
-    ? "Loading the log …"
+    ? failure ?? "Loading the log …"
     : isHidden
     ? "Reading the log needs the consume permission for its topic."
     : "The job has no stored line.";
   return html`
     <div class="job-log">
-      <div class="row"><h3>Log</h3>${children}</div>
-      ${isCut &&
-        html`<button type="button" onClick=${() => setShowsAll(true)}>${`Show all ${
-          formatInteger(lines.length)
-        } lines`}</button>`}
-      ${lines.length > 0
-        ? html`<div class="lines" tabindex="0">${attempts}</div>`
-        : html`<p class="small soft">${absence}</p>`}
-    </div>
+          <div class="row"><h3>Log</h3>
+    ${lines.length > 0 &&
+      html`<span class="small soft">in ${
+        zoneAt(Date.parse(lines[0].time))
+      }</span>`}${children}</div>
+          ${isCut &&
+            html`<button type="button" onClick=${() => setShowsAll(true)}>${`Show all ${
+              formatInteger(lines.length)
+            } lines`}</button>`}
+          ${lines.length > 0
+            ? html`<div class="lines" tabindex="0">${attempts}</div>`
+            : html`<p class="small soft">${absence}</p>`}
+        </div>
   `;
 }
 
@@ -48,32 +59,31 @@ function byAttempt(lines) {
   return groups;
 }
 
-function attemptLines(lines) {
+function lineList(lines) {
   const line = ({ time, text }) => {
-    const timestamp = formatTimestamp(Date.parse(time));
+    const atMs = Date.parse(time);
+    const { clock, fraction } = localParts(atMs);
     return html`
       <li>
-        <time class="soft" datetime=${time} title=${timestamp}>${timestamp.slice(11)}</time>
+        <time class="soft" datetime=${time} title=${formatTimestamp(
+          atMs,
+        )}>${clock}.${fraction}</time>
         <span>${printable(text)}</span>
       </li>
     `;
   };
-  return html`
-    <h4 class="small soft">Attempt ${lines[0].attempt}</h4>
-    <ol class="mono">${lines.map(line)}</ol>
-  `;
+  return html`<ol class="mono">${lines.map(line)}</ol>`;
 }
 
 /** Each reading is a search, so the log is read again only when the job changes or the user asks. */
-export function UnfinishedJobLog({ group, job: { address, state, attempts } }) {
-  const [refreshes, setRefreshes] = useState(0);
-  const read = () => readHistory(group, { address });
-  const { answer, failure } = useResponse(address, null, read, `${state} ${attempts} ${refreshes}`);
+export function UnfinishedJobLog({ job: { group, address, state, attempts } }) {
+  const options = { read: () => readHistory(group, { address }), version: `${state} ${attempts}` };
+  const { answer, atMs, failure, reload } = useResponse(address, null, options);
   return html`
-    <${JobLog} history=${answer}>
-      <span class="push job-actions"><button type="button"
-        onClick=${() => setRefreshes(refreshes + 1)}>Refresh</button></span>
+    <${JobLog} history=${answer} failure=${failure}>
+      <span class="row push job-actions">
+        ${atMs !== null && html`<span class="small soft">Read at ${time(atMs)}</span>`}
+        <button type="button" onClick=${reload}>Refresh</button></span>
       <//>
-      <${Failure} text=${failure} />
   `;
 }

@@ -6,7 +6,7 @@ export const ADDRESS = /^[\w.-]+\/\d+\/\d+$/;
 /** Matches the characters that are invisible or change the direction of the text around them. */
 const CONTROLS =
   // deno-lint-ignore no-control-regex
-  /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/g;
+  /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069\ufeff]/g;
 
 /** Escapes control characters, so that they can neither hide nor reorder any text. */
 export function printable(text) {

@@ -2,9 +2,10 @@
 // to its parent and its children. Names and values are users' text.
 
 import { html, useState } from "../preact.js";
-import { readExactly, store } from "../store.js";
-import { Body, Failure, RelativeTime } from "../shared/components.js";
-import { formatInteger, formatTimestamp, linkTo, previewOf } from "../shared/formatters.js";
+import { groupLabel, readExactly, serverNowMs } from "../store.js";
+import { Body, RelativeTime, Waiting } from "../shared/components.js";
+import { bytes, formatInteger, linkTo, previewOf } from "../shared/formatters.js";
+import { formatTimestamp } from "../shared/times.js";
 import { useResponse } from "../shared/requests.js";
 import { printable } from "./job_text.js";
 import { groupPath } from "../queues/queues.js";
@@ -25,18 +26,17 @@ export function JobLink({ group, address }) {
 }
 
 /** Polls the timeline of an open card, and less often that of a suspended job in a list. */
-export function useTimeline(group, job, isOpen, { hasSteps, revision }) {
-  const path = timelinePath(group, job.address);
-  const isNeeded = hasSteps && (isOpen || job.state === "suspended");
-  const read = (previous) =>
-    !isNeeded ? null : document.hidden && previous ? previous : readExactly(path);
-  const everyMs = !isNeeded ? null : isOpen ? POLL_INTERVAL_MS : LIST_POLL_INTERVAL_MS;
-  return useResponse(path, everyMs, read, revision);
+export function useTimeline({ group, address, state }, isOpen, hasSteps) {
+  const isNeeded = hasSteps && (isOpen || state === "suspended");
+  const path = timelinePath(group, address);
+  const everyMs = isOpen ? POLL_INTERVAL_MS : LIST_POLL_INTERVAL_MS;
+  const read = () => readExactly(path);
+  return useResponse(isNeeded ? path : null, everyMs, { read, version: state });
 }
 
 /** `timeline` is null while it is loading. */
 export function TimelineView({ timeline, job, failure = null }) {
-  const nowMs = Date.now() + store.offsetMs;
+  const nowMs = serverNowMs();
   const entries = timeline === null ? [] : timelineEntries(timeline, job, nowMs);
   const { parent = null } = timeline ?? {};
   return html`
@@ -45,21 +45,23 @@ export function TimelineView({ timeline, job, failure = null }) {
         ${entries.length > 0 &&
           html`<span class="small soft">from ${formatTimestamp(entries[0].startMs)}</span>`}
         ${parent !== null &&
-          html`<span class="small push parent">Child of <${JobLink} ...${parent} /> in ${parent.group}</span>`}
+          html`<span class="small push parent">Child of <${JobLink} ...${parent} /> in ${
+            groupLabel(parent.group)
+          }</span>`}
       </div>
-      <${Failure} text=${failure} />
+
       ${entries.length > 0
         ? html`<ol>${
-          entries.map((entry) => html`<${Entry} key=${entry.key} entry=${entry} />`)
+          entries.map((entry) => html`<${Entry} key=${entry.key} entry=${entry} job=${job} />`)
         }</ol>`
         : html`<p class="small soft">${
-          timeline === null ? "Loading the timeline …" : "The job has no stored step."
+          timeline === null ? failure ?? "Loading the timeline …" : "The job has no stored step."
         }</p>`}
     </section>
   `;
 }
 
-function Entry({ entry }) {
+function Entry({ entry, job }) {
   const { kind, title, name, text, value, until, children, isOpen, startMs, lengthMs } = entry;
   const [left, width] = [entry.from, entry.to - entry.from].map((share) => `${100 * share}%`);
   return html`
@@ -73,11 +75,13 @@ function Entry({ entry }) {
       <span class="length small soft">${lengthMs !== null && formatLength(lengthMs)}</span>
       <div class="outcome small">
         ${text !== null &&
-          html`<p class=${kind === "failure" ? "preview error" : "soft"}>${printable(text)}${
+          html`<p class=${kind === "failure" ? "error" : "soft"}>${printable(text)}${
             until !== null &&
             html`, ${kind === "sleep" ? "ends" : "times out"} <${RelativeTime} time=${until} />`
           }</p>`}
         ${value !== null && html`<${Value} text=${JSON.stringify(value)} />`}
+        ${entry.omittedBytes > 0 &&
+          html`<${LargeValue} job=${job} name=${name} size=${entry.omittedBytes} />`}
         ${children.length > 0 && html`<${Children} jobs=${children} />`}
       </div>
     </li>
@@ -91,6 +95,22 @@ function Value({ text }) {
     <details onToggle=${(event) => setOpen(event.target.open)}>
       <summary class="preview mono">${previewOf({ text })}</summary>
       ${isOpen && html`<${Body} title="Value" text=${text} />`}
+    </details>
+  `;
+}
+
+/** The timeline omits a large value, which is fetched when it is opened. */
+function LargeValue({ job: { group, address }, name, size }) {
+  const [isOpen, setOpen] = useState(false);
+  const path = `${groupPath(group)}/job/step?${new URLSearchParams({ address, name })}`;
+  const read = async () => JSON.stringify((await readExactly(path)).value);
+  const { answer, failure } = useResponse(isOpen ? path : null, null, { read });
+  return html`
+    <details onToggle=${(event) => setOpen(event.target.open)}>
+      <summary class="soft">A value of ${bytes(size)}</summary>
+      ${answer === null
+        ? html`<${Waiting} failure=${failure} text="Loading the value …" />`
+        : html`<${Body} title="Value" text=${answer} />`}
     </details>
   `;
 }

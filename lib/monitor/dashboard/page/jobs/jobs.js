@@ -4,23 +4,17 @@
 
 import { html, useState } from "../preact.js";
 import { callApi, store } from "../store.js";
-import { Failure, Note, Waiting } from "../shared/components.js";
-import { duration, formatInteger, linkTo, withQuery } from "../shared/formatters.js";
+import { attempt, openDialog } from "../shared/actions.js";
+import { Note, Waiting } from "../shared/components.js";
+import { counted, duration, formatInteger, linkTo, withQuery } from "../shared/formatters.js";
 import { Advice, ClientCommand } from "../cluster/findings.js";
 import { JobChart } from "../queues/job_chart.js";
 import { SendDialog } from "./job_forms.js";
 import { JobList, SingleJob } from "./job_list.js";
-import { useAbilities, useActions } from "../queues/queue_actions.js";
+import { useAbilities } from "../queues/abilities.js";
 import { oldestReadyAgeMs, waitingJobs } from "../queues/queue_health.js";
 import { QueueKeys } from "../queues/queue_keys.js";
-import {
-  formatWorkers,
-  HealthBadges,
-  isShown,
-  QueueCards,
-  QueueLinks,
-  STATES,
-} from "../queues/queue_list.js";
+import { HealthBadges, isShown, QueueCards, QueueLinks, STATES } from "../queues/queue_list.js";
 import { QueueSettings } from "../queues/queue_settings.js";
 import { Percentiles, useStatistics } from "../queues/queue_statistics.js";
 import { QueueVersions } from "../queues/queue_versions.js";
@@ -32,29 +26,24 @@ import { Workers } from "../topics/work.js";
 
 export function Jobs({ segments: [name = "", ...segments], query }) {
   const { queues, failure } = useQueues();
-  const [changes, actionsView] = useActions([name, ...segments].join("/"));
+
   if (queues === null) return html`<${Waiting} failure=${failure} text="Loading the queues …" />`;
-  const queue = queues.find(({ group }) => group === name);
-  const content = queues.length === 0
+  const queue = queues.find(({ group, label }) => group === name || label === name);
+  return queues.length === 0
     ? html`<${NoQueues} />`
     : name === ""
     ? html`<${QueueCards} queues=${queues} />`
     : html`
       <div class="jobs-page">
-        <${QueueLinks} queues=${queues} chosen=${name} />
+        <${QueueLinks} queues=${queues} chosen=${queue?.group} />
         ${queue === undefined
           ? html`<${Note} kind="empty">There is no queue ${name}, or you may not inspect it.<//>`
           : html`
             <${Queue} key=${name} queue=${queue} queues=${queues} segments=${segments}
-              jobKey=${query.get("key") || null} changes=${changes} />
+              jobKey=${query.get("key") || null} />
           `}
       </div>
     `;
-  return html`
-    <${Failure} text=${failure} />
-    ${content}
-    ${actionsView}
-  `;
 }
 
 function NoQueues() {
@@ -83,12 +72,11 @@ const OTHER_TABS = {
   settings: "Settings",
 };
 
-function Queue({ queue, queues, segments, jobKey, changes }) {
+function Queue({ queue, queues, segments, jobKey }) {
   const { group, counts } = queue;
-  const abilities = useAbilities(queue, changes.revision);
-  const waitOf = (job) => waitReason(job, queue, abilities.limits);
-  const actions = { ...changes, ...abilities, waitOf };
-  const statistics = useStatistics(group, actions.revision);
+  const granted = useAbilities(queue);
+  const abilities = { ...granted, waitOf: (job) => waitReason(job, queue, granted.limits) };
+  const statistics = useStatistics(group);
   // The first tab is chosen once, so that it does not change while the user reads it.
   const [firstTab] = useState(
     ["dead", ...Object.keys(JOB_TABS)].find((state) => counts[state] > 0) ?? "ready",
@@ -97,7 +85,7 @@ function Queue({ queue, queues, segments, jobKey, changes }) {
   const tab = name === "job" || Object.hasOwn({ ...JOB_TABS, ...OTHER_TABS }, name)
     ? name
     : firstTab;
-  const shared = { queue, actions };
+  const shared = { queue, abilities };
   const content = {
     job: () =>
       html`<${SingleJob} key=${address.join("/")} ...${shared} address=${address.join("/")} />`,
@@ -118,8 +106,10 @@ function Queue({ queue, queues, segments, jobKey, changes }) {
         <${Percentiles} statistics=${statistics} />
         <${Totals} counts=${counts} />
       </section>
-      ${actions.hasSteps &&
-        html`<${QueueVersions} group=${group} revision=${actions.revision} />`}
+      ${abilities.hasSteps &&
+        html`
+          <${QueueVersions} group=${group} />
+        `}
       <section class="card">
         <${Tabs} ...${shared} statistics=${statistics} chosen=${tab} jobKey=${jobKey} />
         ${content()}
@@ -128,16 +118,16 @@ function Queue({ queue, queues, segments, jobKey, changes }) {
   `;
 }
 
-function Heading({ queue, actions }) {
-  const { group, topics, paused, workers, counts, health } = queue;
-  const { mayConsume, sendableTopics } = actions;
-  const send = () => actions.open(SendDialog, { group, topics: sendableTopics });
+function Heading({ queue, abilities }) {
+  const { group, label, topics, paused, workers, counts, health } = queue;
+  const { mayConsume, sendableTopics } = abilities;
+  const send = () => openDialog(SendDialog, { group, topics: sendableTopics });
   const togglePause = () =>
-    actions.attempt(async () => {
+    attempt(async () => {
       await callApi(`${groupPath(group)}/${paused ? "resume" : "pause"}`, {});
       return paused
-        ? `${group} delivers jobs again.`
-        : `${group} is paused. Running jobs finish, and no others start.`;
+        ? `${label} delivers jobs again.`
+        : `${label} is paused. Running jobs finish, and no others start.`;
     });
   const waitMs = oldestReadyAgeMs(counts);
   const noWorker = store.entries.get("cluster")?.findings.find(({ code, queue }) =>
@@ -145,7 +135,7 @@ function Heading({ queue, actions }) {
   );
   return html`
     <div class="row queue-heading">
-      <h2>${group}</h2>
+      <h2>${label}</h2>
       <${HealthBadges} health=${health} />
       <span class="row push">
         ${mayConsume &&
@@ -158,7 +148,7 @@ function Heading({ queue, actions }) {
     </div>
     <p class="small soft">${topics.length === 1 ? "Topic " : "Topics "}${topics.map((topic, at) =>
       html`${at > 0 && ", "}<a href=${linkTo("topics", topic)}>${topic}</a>`
-    )} · ${formatWorkers(workers)}${waitMs === null
+    )} · ${counted(workers, "worker")}${waitMs === null
       ? ""
       : ` · longest wait ${duration(waitMs)}`}</p>
     ${noWorker && html`<${Advice} ...${noWorker} />`}
@@ -183,8 +173,8 @@ function Totals({ counts }) {
   }.</p>`;
 }
 
-function Tabs({ queue: { group, counts }, actions, statistics, chosen, jobKey }) {
-  const { hasSteps, mayConsume } = actions;
+function Tabs({ queue: { group, counts }, abilities, statistics, chosen, jobKey }) {
+  const { hasSteps, mayConsume } = abilities;
   const others = Object.entries(OTHER_TABS).filter(([name]) => name !== "by-key" || mayConsume);
   const states = Object.entries(JOB_TABS)
     .filter(([state]) =>

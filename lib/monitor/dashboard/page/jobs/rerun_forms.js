@@ -1,14 +1,14 @@
-// This module holds the dialogs that run one finished job again, or all that a search matches. Each
+// A rerun adds a new job for one finished job, or for all that a search matches. Each
 // dialog keeps one tag, so that a second try after a failure adds no job twice.
 
 import { html, useState } from "../preact.js";
-import { callApi } from "../store.js";
-import { linkTo } from "../shared/formatters.js";
+import { callApi, groupLabel } from "../store.js";
+import { counted, linkTo } from "../shared/formatters.js";
 import { Dialog } from "../shared/dialog.js";
-import { countJobs, queuesAndFieldsOf, SkipReportedChoice } from "./job_forms.js";
+
 import { groupPath } from "../queues/queues.js";
 
-const useTag = () =>
+export const useTag = () =>
   useState(() =>
     [...crypto.getRandomValues(new Uint32Array(2))].map((n) => n.toString(36)).join("")
   )[0];
@@ -20,20 +20,20 @@ const rerun = (group, fields) =>
 const FINISHED_EFFECT =
   "adds a new job with the same input, which repeats all the work and its effects.";
 
-const ORIGINAL_EFFECT =
+export const ORIGINAL_EFFECT =
   "A dead job is cancelled with its children, and the new job gets its unconsumed signals.";
 
 /** Returns what a response says about dead originals. */
 function originalsOf({ retired = 0, still_dead: stillDead = [], warnings = [] }) {
   return [
-    ...retired > 0 ? [`Removed ${countJobs(retired)} from the dead ones.`] : [],
+    ...retired > 0 ? [`Removed ${counted(retired, "job")} from the dead ones.`] : [],
     ...stillDead.map(({ message }) => message),
     ...warnings.map((warning) => `${warning}.`),
   ];
 }
 
 /** With `state`, the server refuses a job that has been repaired since the page showed it. */
-export function RerunDialog({ group, address, state, effect = FINISHED_EFFECT, perform, close }) {
+export function RerunDialog({ group, address, state, effect = FINISHED_EFFECT }) {
   const tag = useTag();
   const run = async () => {
     const { address: added, ...report } = await rerun(group, { address, state, tag });
@@ -42,15 +42,14 @@ export function RerunDialog({ group, address, state, effect = FINISHED_EFFECT, p
   };
   return html`
     <${Dialog} title=${`Run job ${address} again?`} action="Run again"
-      submit=${() => perform(run)} close=${close}>
+      submit=${run}>
       <p>This ${effect}${state === "dead" && ` ${ORIGINAL_EFFECT}`}</p>
       <//>
   `;
 }
 
 /** Runs the matching jobs of each group. A refusal for one group does not stop the others. */
-async function rerunAll(groups, fields) {
-  if (groups.length === 0) throw new Error("Cannot run jobs again: choose at least one queue");
+export async function rerunAll(groups, fields) {
   const sentences = [];
   let hasFailed = false;
   for (const group of groups) {
@@ -60,7 +59,7 @@ async function rerunAll(groups, fields) {
         fields,
       );
       sentences.push(
-        `Added ${countJobs(added + existing)} to ${group}.`,
+        `Added ${counted(added + existing, "job")} to ${groupLabel(group)}.`,
         ...originalsOf(report),
         ...[...leftOut, ...omissions].map(({ message }) => message),
       );
@@ -71,31 +70,4 @@ async function rerunAll(groups, fields) {
   }
   if (hasFailed) throw new Error(sentences.join(" "));
   return sentences.join(" ");
-}
-
-/**
- * `counts` maps each group to the number of its finished and dead jobs that the search has found.
- * Unless `isComplete`, older jobs may match too.
- */
-export function BulkRerunDialog({ counts, filter, isComplete, perform, close }) {
-  const tag = useTag();
-  const choice = ([group, count]) =>
-    html`
-      <p
-        key=${group}><label><input type="checkbox" name=${group} defaultChecked />${` ${group}: ${
-          isComplete ? "" : "at least "
-        }${countJobs(count)}`}</label></p>
-    `;
-  const text = "This adds a new job for each finished or dead job that matches the search in " +
-    `these queues${isComplete ? "" : ", including older ones that are not listed yet"}. ` +
-    `The new jobs repeat all the work and its effects. ${ORIGINAL_EFFECT}`;
-  const run = (groups, fields) => rerunAll(groups, { ...filter, ...fields, tag });
-  return html`
-    <${Dialog} title="Run the matching jobs again?" action="Run them again" close=${close}
-      submit=${(chosen) => perform(() => run(...queuesAndFieldsOf(chosen)))}>
-      <p>${text}</p>
-      ${[...counts].map(choice)}
-      <${SkipReportedChoice} />
-    <//>
-  `;
 }

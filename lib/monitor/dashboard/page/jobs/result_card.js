@@ -2,10 +2,13 @@
 // card adds what the queue's history has: the input, the timeline, all errors and the log.
 
 import { html, useMemo } from "../preact.js";
+import { openDialog } from "../shared/actions.js";
 import { Body, Failure } from "../shared/components.js";
-import { bodyOf, formatInteger, formatTimestamp, previewOf } from "../shared/formatters.js";
+import { bodyOf, formatInteger, previewOf } from "../shared/formatters.js";
+import { formatTimestamp } from "../shared/times.js";
+import { failuresOf, failuresText } from "./attempts.js";
 import { useResponse } from "../shared/requests.js";
-import { Attempts, countAttempts, Facts, Identity, KeyAndHeaders, moment } from "./job_card.js";
+import { Attempts, Facts, Identity, KeyAndHeaders, moment } from "./job_card.js";
 import { JobLog } from "./job_log.js";
 import { asFinished, optionalHistory } from "./job_lookup.js";
 import { formatElapsed, printable, textOf } from "./job_text.js";
@@ -45,49 +48,44 @@ const INCOMPLETE_DETAILS = {
   missing: "The steps and the earlier errors of this job were not kept.",
 };
 
-export function Successor({ job: { successor }, group }) {
+export function Successor({ job: { group, successor } }) {
   if (!successor) return null;
   const link = html`<${JobLink} group=${group} address=${successor} />`;
   return html`<p class="small successor">The newer job ${link} has replaced it.</p>`;
 }
 
 /** Reads the history of a job once, if `isNeeded`. A finished job does not change. */
-function useJobHistory(group, { address, history = null }, isNeeded) {
-  const read = () => isNeeded && history === null ? optionalHistory(group, { address }) : null;
-  const { answer, failure } = useResponse(`${address} ${isNeeded}`, null, read);
+function useJobHistory({ group, address, history = null }, isNeeded) {
+  const read = (previous) => previous ?? optionalHistory(group, { address });
+  const { answer, failure } = useResponse(isNeeded && !history ? address : null, null, { read });
   return { history: isNeeded ? history ?? answer : null, failure };
 }
 
 /** Shows a finished job. `toggle` expands or collapses it, and is omitted if it is always expanded. */
-export function ResultCard({ job, group, actions, isOpen, toggle }) {
-  const { address, state, result, error, count = 1 } = job;
+export function ResultCard({ job, abilities, isOpen, toggle }) {
+  const { group, address, state, result, error, count = 1 } = job;
   const { title, meaning } = outcomeOf(job);
   const text = useMemo(() => result === null ? null : textOf(result), [result]);
   const hasDetails = state in OUTCOMES;
-  const { history, failure } = useJobHistory(
-    group,
-    job,
-    isOpen && hasDetails && actions.mayConsume,
-  );
+  const { history, failure } = useJobHistory(job, isOpen && hasDetails && abilities.mayConsume);
   const mayRerun = history?.job.input === "kept" &&
-    actions.sendableTopics.includes(address.split("/")[0]);
+    abilities.sendableTopics.includes(address.split("/")[0]);
   const facts = [
     count > 1 && `${formatInteger(count)} adjacent jobs`,
     moment("finished", job.ended_at),
     job.run_seconds !== null && `ran ${formatElapsed(job.run_seconds)}`,
-    job.attempts > 1 && countAttempts(job.attempts),
+    failuresText(history?.job ?? job),
   ];
-  const rerun = () =>
-    actions.open(RerunDialog, { group, address, ...state === "dead" && { state } });
+  const rerun = () => openDialog(RerunDialog, { group, address, ...state === "dead" && { state } });
   return html`
     <li class="job finished outcome-${state}">
       <div class="row">
         <${Identity} job=${{
+          group,
           address,
           id: job.id ?? history?.job.id ?? null,
           key: job.key ?? history?.job.key,
-        }} group=${group}
-          stateTitle=${title} />
+        }} stateTitle=${title} />
         <${Facts} facts=${facts} />
         <span class="row push job-actions">
           ${mayRerun && html`<button type="button" onClick=${rerun}>Run again</button>`}
@@ -95,10 +93,10 @@ export function ResultCard({ job, group, actions, isOpen, toggle }) {
             html`<button type="button" aria-expanded=${isOpen} onClick=${toggle}>Details</button>`}
         </span>
       </div>
-      <${Successor} job=${job} group=${group} />
+      <${Successor} job=${job} />
       <${Failure} text=${failure} />
       ${isOpen && hasDetails
-        ? html`<${Details} job=${job} history=${history} text=${text} hasLogs=${actions.hasLogs} />`
+        ? html`<${Details} job=${job} history=${history} text=${text} ...${abilities} />`
         : text !== null
         ? html`<p class="preview mono">${previewOf({ text })}</p>`
         : error !== null
@@ -108,11 +106,10 @@ export function ResultCard({ job, group, actions, isOpen, toggle }) {
   `;
 }
 
-function Details({ job, history, text, hasLogs }) {
+function Details({ job, history, text, hasLogs, denial }) {
   const title = typeof job.result === "string" ? "Result (text)" : "Result";
-  const errors = history?.job.errors ?? (job.error === null ? [] : [job.error]);
-  // The last attempt of a job that was cancelled, for example, has not failed.
-  const failures = job.attempts - Number(job.state !== "dead");
+  const attempts = history?.job ?? { ...job, errors: job.error === null ? [] : [job.error] };
+  const gap = denial ?? (hasLogs && INCOMPLETE_DETAILS[history?.details]);
   const hasTimeline = history !== null && history.job.ended_at !== null &&
     history.details !== "missing";
   return html`
@@ -120,7 +117,8 @@ function Details({ job, history, text, hasLogs }) {
     <${DroppedSignals} names=${history?.dropped_signals} />
     <div class="job-details">
       <div>
-        ${history !== null && html`<${Input} job=${history.job} />`}
+        ${history !== null && !(denial && history.job.input === "missing") &&
+          html`<${Input} job=${history.job} />`}
         <div class="result">${text === null
           ? html`
             <h3>Result</h3>
@@ -130,12 +128,11 @@ function Details({ job, history, text, hasLogs }) {
       </div>
       <div>
         <${Times} job=${job} />
-        ${(failures > 0 || errors.length > 0) &&
-          html`<${Attempts} errors=${errors} failures=${failures} />`}
+        ${failuresOf(attempts) > 0 &&
+          html`<${Attempts} job=${attempts} isHidden=${denial !== null} />`}
       </div>
     </div>
-    ${hasLogs && history?.details in INCOMPLETE_DETAILS &&
-      html`<p class="small soft">${INCOMPLETE_DETAILS[history.details]}</p>`}
+    ${gap && html`<p class="small soft gap">${gap}</p>`}
     ${history !== null && (hasLogs || history.lines.length > 0) &&
       html`<${JobLog} history=${history} />`}
   `;
@@ -168,7 +165,6 @@ function Times({ job }) {
     // The producer's clock may be ahead of the cluster's.
     ["Total time", endedMs >= sentMs && formatElapsed((endedMs - sentMs) / 1_000)],
     ["Running time", job.run_seconds !== null && formatElapsed(job.run_seconds)],
-    ["Attempts", formatInteger(job.attempts)],
   ];
   return html`
     <div>

@@ -1,6 +1,7 @@
 // PURE. This module turns the timeline of a job and its failed attempts into rows on one time axis.
 
-import { bytes } from "../shared/formatters.js";
+import { previewOf } from "../shared/formatters.js";
+import { renumbered } from "./attempts.js";
 import { formatElapsed } from "./job_text.js";
 
 const TITLES = {
@@ -27,13 +28,13 @@ export function timelineEntries({ steps, signals }, job, nowMs) {
   const { errors, isFinished = false } = job;
   const entries = [
     ...steps.map((step) => entryOf(step, job, isFinished ? Date.parse(job.ended_at) : nowMs)),
-    ...errors.map(({ attempt, time, message }) => ({
+    ...renumbered(errors).map(({ attempt, time, message }) => ({
       ...event(time),
       key: `failure ${attempt} ${time}`,
       kind: "failure",
       title: "Failed",
       name: `attempt ${attempt}`,
-      text: message.slice(0, 300),
+      text: previewOf({ text: message }),
     })),
     ...signals.map(({ name, value, time }) => ({
       ...event(time),
@@ -58,9 +59,8 @@ export function timelineEntries({ steps, signals }, job, nowMs) {
 
 const event = (time) => ({ ...PLAIN, startMs: Date.parse(time), lengthMs: null });
 
-function addEnds(entries, { state, attempts, enqueued_at: sentAt, ended_at: endedAt }) {
-  const name = state === "done" ? `done in attempt ${attempts}` : state;
-  entries.push({ ...event(endedAt), key: "end", kind: "end", title: "Ended", name });
+function addEnds(entries, { state, enqueued_at: sentAt, ended_at: endedAt }) {
+  entries.push({ ...event(endedAt), key: "end", kind: "end", title: "Ended", name: state });
   if (sentAt === null) return;
   // The producer's clock may be ahead of the cluster's.
   const startMs = Math.min(Date.parse(sentAt), entries[0].startMs);
@@ -85,6 +85,7 @@ function entryOf(step, { state, isFinished }, nowMs) {
     title: error ? "Failed step" : TITLES[kind],
     name,
     value,
+    omittedBytes: step.omitted_bytes,
     children,
     isOpen,
     startMs,
@@ -96,13 +97,12 @@ function entryOf(step, { state, isFinished }, nowMs) {
 
 /** A wait stays open after its answer has arrived, until the job runs again. */
 function outcomeOf(step, isSuspended) {
-  const { kind, ended_at: endedAt, attempt, signals, signal, children, error } = step;
+  const { kind, ended_at: endedAt, signals, signal, children, error } = step;
   if (error) {
     const doubt = error.may_have_succeeded ? "An earlier attempt may have succeeded. " : "";
-    return `${doubt}${error.name}: ${error.message.slice(0, 300)}`;
+    return `${doubt}${error.name}: ${error.message}`;
   }
-  if (step.omitted_bytes) return `Its value of ${bytes(step.omitted_bytes)} is too large to show`;
-  if (kind === "step" || kind === "cursor") return attempt > 1 ? `In attempt ${attempt}` : null;
+  if (kind === "step" || kind === "cursor") return null;
   if (kind === "children") {
     const counts = [...Map.groupBy(children, ({ state }) => state ?? "open")];
     return counts.map(([state, { length }]) => `${length.toLocaleString("en")} ${state}`)
@@ -113,9 +113,4 @@ function outcomeOf(step, isSuspended) {
   }
   if (!isSuspended) return "Ends when the job runs again";
   return kind === "sleep" ? "Sleeps" : `Waits for ${signals.join(" or ")}`;
-}
-
-/** Returns the names of the signals for which a job is waiting. */
-export function awaitedSignals({ steps }) {
-  return steps.findLast(({ ended_at: endedAt }) => endedAt === null)?.signals ?? [];
 }

@@ -1,5 +1,6 @@
 // PURE. This module says why a job is not running.
 
+import { counted } from "../shared/formatters.js";
 import { formatSeconds, printable } from "./job_text.js";
 
 /** The states for which `waitReason` has a phrase. */
@@ -44,14 +45,21 @@ function obstacleOf(job, { paused, workers, counts, activity }, { concurrency, r
   return [ofKey, ofQueue, "a free worker"].filter(Boolean).join(" or ");
 }
 
+export const openWaitOf = ({ steps }) =>
+  steps.findLast(({ ended_at: endedAt }) => endedAt === null);
+
+/** Returns the number of children that a job still waits for. */
+export const openChildrenOf = (timeline) =>
+  openWaitOf(timeline)?.children.filter((child) => child.state === null || child.awaits_retry)
+    .length ?? 0;
+
 /** Returns a phrase for the open wait in the timeline of a suspended job, or null. */
-export function suspensionReason({ steps }) {
-  const wait = steps.findLast(({ ended_at: endedAt }) => endedAt === null);
+export function suspensionReason(timeline) {
+  const wait = openWaitOf(timeline);
   if (wait?.kind === "sleep") return `sleeps in ${printable(wait.name)}`;
   if (wait?.kind === "signal") {
     return `waits for the signal ${printable(wait.signals.join(" or "))}`;
   }
   if (wait?.kind !== "children") return null;
-  const { length } = wait.children.filter((child) => child.state === null || child.awaits_retry);
-  return `waits for ${length} ${length === 1 ? "child" : "children"}`;
+  return `waits for ${counted(openChildrenOf(timeline), "child", "children")}`;
 }

@@ -1,9 +1,9 @@
 // This module shows the Store page: who holds each lock, and the keys under a prefix. Its URL is
 // `#/store/PREFIX`. Keys and values are always inserted as DOM text nodes, never as HTML.
 
-import { html, useEffect, useState } from "../preact.js";
-import { callApi, entriesOf, store } from "../store.js";
-import { Body, Command, Failure, Note, RelativeTime, Waiting } from "../shared/components.js";
+import { html, useState } from "../preact.js";
+import { entriesOf, store } from "../store.js";
+import { Body, Command, Note, RelativeTime, Waiting } from "../shared/components.js";
 import { bytes } from "../shared/formatters.js";
 import { useResponse } from "../shared/requests.js";
 import { Pages } from "../jobs/job_pages.js";
@@ -30,29 +30,13 @@ const MAX_STEPS = 8;
 
 const linkToPrefix = (prefix) => `#/store/${percentEncoded(prefix)}`;
 
-/** Returns the prefix in the URL. It is read here because it need not be UTF-8. */
-function usePrefix() {
-  const [hash, setHash] = useState(location.hash);
-  useEffect(() => {
-    const changed = () => setHash(location.hash);
-    addEventListener("hashchange", changed);
-    return () => removeEventListener("hashchange", changed);
-  }, []);
-  return percentDecoded(hash.replace(/^#\/?(store\/?)?/, ""));
-}
-
-function usePoll(path) {
-  const read = (previous) => document.hidden && previous !== undefined ? previous : callApi(path);
-  return useResponse(path, POLL_INTERVAL_MS, read);
-}
-
 export function Keys() {
-  const prefix = usePrefix();
-  const { answer, failure } = usePoll("/dashboard/locks");
+  // The prefix is not one of the route's segments, because it need not be UTF-8.
+  const prefix = percentDecoded(location.hash.replace(/^#\/?(store\/?)?/, ""));
+  const { answer, failure } = useResponse("/dashboard/locks", POLL_INTERVAL_MS);
   if (answer === null) return html`<${Waiting} failure=${failure} text="Loading the store …" />`;
   if (!answer.exists) return html`<${NoStore} />`;
   return html`
-    <${Failure} text=${failure} />
     <${Locks} ...${answer} />
     <${Browser} key=${percentEncoded(prefix)} prefix=${prefix} />
   `;
@@ -120,7 +104,8 @@ function Browser({ prefix }) {
   const [starts, setStarts] = useState([null]);
   const [opened, setOpened] = useState(null);
   const after = starts.at(-1) === null ? "" : `&after=${starts.at(-1)}`;
-  const { answer, failure } = usePoll(`/dashboard/keys?prefix=${cursorOf(prefix)}${after}`);
+  const path = `/dashboard/keys?prefix=${cursorOf(prefix)}${after}`;
+  const { answer, failure } = useResponse(path, POLL_INTERVAL_MS);
   const row = (item) => {
     const key = keyIn(item);
     const id = percentEncoded(key);
@@ -143,7 +128,6 @@ function Browser({ prefix }) {
       <${Usage} />
       <div class="row toolbar"><${Steps} prefix=${prefix} /><${PrefixForm} prefix=${prefix} /></div>
       ${answer === null ? html`<${Waiting} failure=${failure} text="Loading the keys …" />` : html`
-        <${Failure} text=${failure} />
         ${answer.partial && html`<p class="small soft">Only what your grants cover is listed.</p>`}
         ${answer.items.length === 0
           ? html`<${Note} kind="empty">${
@@ -215,13 +199,13 @@ function Entry({ item, name, isOpen, toggle }) {
 /** Shows the whole key and value. The value is fetched again only when its revision changes. */
 function Details({ item }) {
   const key = keyIn(item);
-  const { answer, failure } = useResponse(keyPath(key), null, undefined, item.revision);
+  const { answer, failure } = useResponse(keyPath(key), null, { version: item.revision });
   if (answer === null) return html`<${Waiting} failure=${failure} text="Loading the value …" />`;
   return html`
     <div class="key-details">
       <h3>Key</h3>
       <pre tabindex="0">${keyLabel(key)}</pre>
-      <${Failure} text=${failure} />
+
       <${Body} title="Value" text=${answer.value} base64=${answer.value_base64} />
     </div>
   `;

@@ -2,7 +2,8 @@
 // come from the page's own samples, and longer ranges from the history that the managers record.
 
 import { html, useState } from "../preact.js";
-import { formatCompact, formatInteger, time } from "../shared/formatters.js";
+import { counted, formatCompact, formatInteger } from "../shared/formatters.js";
+import { localParts, time, zoneAt } from "../shared/times.js";
 import { useHistory } from "../history/past.js";
 import { SAMPLE_WINDOW_MS } from "./queues.js";
 import { useWidth } from "../history/timeline.js";
@@ -91,18 +92,27 @@ export function JobChart({ queue }) {
     ? sampledIntervals(queue.samples)
     : recordedIntervals(moments, queue);
   const bars = barsOf(intervals, range, queue.atMs);
-  const total = (field) => formatInteger(bars.reduce((sum, bar) => sum + bar[field], 0));
+  const known = bars.filter(({ isKnown }) => isKnown);
+  const [completed, failed] = ["completed", "failed"].map((field) =>
+    known.length === 0 ? null : known.reduce((sum, bar) => sum + bar[field], 0)
+  );
   const choose = (key) => {
     localStorage.setItem("chart", key);
     setName(key);
   };
-  const summary = `${total("completed")} completed jobs and ${total("failed")} failed attempts`;
+  const summary = `${counted(completed, "completed job")} and ${counted(failed, "failed attempt")}`;
   return html`
     <figure class="job-chart">
       <figcaption class="row small">
-        <span><i class="dot completed"></i> <strong>${total("completed")}</strong> completed</span>
-        <span><i class="dot failed"></i> <strong>${total("failed")}</strong> failed attempts</span>
-        <span class="soft">One bar per ${range.step}</span>
+        <span><i class="dot completed"></i> <strong>${formatInteger(
+          completed,
+        )}</strong> completed</span>
+        <span><i class="dot failed"></i> <strong>${formatInteger(
+          failed,
+        )}</strong> failed ${failed === 1 ? "attempt" : "attempts"}</span>
+        <span class="soft">${`One bar per ${range.step}, in ${
+          zoneAt(queue.atMs)
+        }`}${known.length < bars.length - 1 && ". Shaded times have no record"}</span>
         <span class="push segments" role="group" aria-label="Range of the chart">${Object.entries(
           RANGES,
         ).map(([key, one]) =>
@@ -131,17 +141,17 @@ function Bars({ bars, range, label }) {
   const bottom = TOP + HEIGHT;
   // A single failure among thousands of jobs must still be visible.
   const heightOf = (count) => count > 0 ? Math.max(1.5, count / scale * HEIGHT) : 0;
-  const clock = (atMs) => range === RANGES.live ? time(atMs) : time(atMs).slice(0, 5);
+  const clock = (atMs) => localParts(atMs).clock.slice(0, range === RANGES.live ? 8 : 5);
   const bar = ({ atMs, completed, failed, isKnown }, at) => {
     const place = { x: LEFT + at * step, width: Math.max(1, step - (step > 6 ? 2 : 1)) };
     const [upper, lower] = [heightOf(completed), heightOf(failed)];
     const [done, failures] = [completed, failed].map(formatInteger);
     return html`
       <g key=${atMs}>
-        <title>${clock(atMs)}: ${isKnown
+        <title>${time(atMs)}: ${isKnown
           ? `${done} completed, ${failures} failed`
           : "not recorded"}</title>
-        <rect class="slot" ...${place} y=${TOP} height=${HEIGHT} />
+        <rect class=${isKnown ? "slot" : "slot unrecorded"} ...${place} y=${TOP} height=${HEIGHT} />
         <rect class="completed" ...${place} y=${bottom - lower - upper} height=${upper} />
         <rect class="failed" ...${place} y=${bottom - lower} height=${lower} />
       </g>

@@ -1,7 +1,12 @@
 // This module holds the dialogs that give a queue a history, and that delete a queue.
 
 import { html } from "../preact.js";
-import { callApi } from "../store.js";
+import { callApi, groupLabel } from "../store.js";
+import { Waiting } from "../shared/components.js";
+import { counted } from "../shared/formatters.js";
+import { useResponse } from "../shared/requests.js";
+import { jobsIn } from "./queue_health.js";
+import { STATES } from "./queue_list.js";
 import { Dialog, Field } from "../shared/dialog.js";
 import { nullIf } from "../jobs/job_lookup.js";
 import { formatSeconds, parseSeconds } from "../jobs/job_text.js";
@@ -10,8 +15,12 @@ import { groupPath } from "./queues.js";
 /** The server refuses a history unless the group keeps its results for this long. */
 const MIN_RESULTS_SECONDS = 600;
 const DEFAULT_RESULTS_SECONDS = 3_600;
+const POLL_INTERVAL_MS = 2_000;
 
-export function KeepHistoryDialog({ group, keepResultsSeconds, perform, close }) {
+const unfinishedJobs = (counts) =>
+  Object.keys(STATES).reduce((sum, state) => sum + jobsIn(state, counts), 0);
+
+export function KeepHistoryDialog({ group, keepResultsSeconds }) {
   const needsResults = keepResultsSeconds < MIN_RESULTS_SECONDS;
   const save = async ({ keep, inputs }) => {
     // The topics of an earlier history may remain, and a default must not shorten their retention.
@@ -33,7 +42,7 @@ export function KeepHistoryDialog({ group, keepResultsSeconds, perform, close })
   ];
   return html`
     <${Dialog} title=${`Keep a history of the jobs of ${group}?`} action="Keep history"
-      submit=${(values) => perform(() => save(values))} close=${close}>
+      submit=${save}>
       <div class="controls-grid">
         <p class="whole">${text.filter(Boolean).join(" ")}</p>
         <${Field} label="Keep each job for" hint="(at most 1 GiB in all)">
@@ -53,27 +62,37 @@ async function deleteQueue(group, topics) {
   for (const name of isQueue ? [] : topics) {
     await callApi("/topics", { name }, "DELETE").catch(nullIf("no_such_topic"));
   }
-  return [`Queue ${group} was deleted`, ...response?.warnings ?? []]
+  return [`Queue ${groupLabel(group)} was deleted`, ...response?.warnings ?? []]
     .map((sentence) => `${sentence}.`).join(" ");
 }
 
 /** `deletedTopics` are deleted with the group, and `keptTopics` are those that it reads besides. */
-export function DeleteQueueDialog({ group, deletedTopics, keptTopics, perform, close }) {
+export function DeleteQueueDialog({ group, deletedTopics, keptTopics }) {
+  const label = groupLabel(group);
+  const { answer, failure } = useResponse(groupPath(group), POLL_INTERVAL_MS);
   const submit = ({ name }) => {
-    if (name.trim() === group) return perform(() => deleteQueue(group, deletedTopics));
-    throw new Error(`Cannot delete queue ${group}: the name that you typed is different`);
+    if (name.trim() === label) return deleteQueue(group, deletedTopics);
+    throw new Error(`Cannot delete queue ${label}: the name that you typed is different`);
   };
   const text = [
-    "This cancels its jobs, deletes its settings and its results, and cannot be undone.",
+    answer !== null &&
+    `This cancels ${
+      counted(unfinishedJobs(answer.counts), "unfinished job")
+    }, deletes the queue's settings and results, and cannot be undone.`,
     deletedTopics.length > 0 &&
     `These topics are deleted with all their messages: ${deletedTopics.join(", ")}.`,
     keptTopics.length > 0 &&
     `These topics remain, so a new queue could run their jobs again: ${keptTopics.join(", ")}.`,
   ];
   return html`
-    <${Dialog} title=${`Delete queue ${group}?`} action="Delete the queue" isDestructive
-      submit=${submit} close=${close}>
+    <${Dialog} title=${`Delete queue ${label}?`} action="Delete the queue" isDestructive
+      submit=${submit} isReady=${answer !== null}>
       <div class="controls-grid">
+        ${answer === null && html`
+          <div class="whole">
+            <${Waiting} failure=${failure} text="Counting the jobs …" />
+          </div>
+        `}
         <p class="whole">${text.filter(Boolean).join(" ")}</p>
         <${Field} label="Type the name of the queue to confirm" isWide>
           <input name="name" required autocomplete="off" /><//>

@@ -16,7 +16,8 @@ export const oldestReadyAgeMs = ({ oldest_ready_age_seconds: seconds }) =>
   seconds === null ? null : seconds * 1_000;
 
 /**
- * Returns the `level` and `label` of a queue's worst problem or of its state, and all its `problems`.
+ * Returns the `level` and `label` of a queue's worst problem or of its state, all its `problems`,
+ * and its `badges`, which always include a pause.
  * `reported` holds the level and the label of each finding about the queue, worst first.
  */
 export function healthOf({ paused, workers, counts }, reported = []) {
@@ -31,7 +32,10 @@ export function healthOf({ paused, workers, counts }, reported = []) {
     : waitingJobs(counts) > 0
     ? "waiting"
     : "idle";
-  return { ...problems[0] ?? { level: isActive ? "fine" : "idle", label }, problems };
+  const state = { level: isActive ? "fine" : "idle", label };
+  const showsState = problems.length === 0 ||
+    (paused && problems.every((problem) => problem.label !== label));
+  return { ...problems[0] ?? state, problems, badges: [...problems, ...showsState ? [state] : []] };
 }
 
 const rankOf = ({ level }) => LEVELS.indexOf(level);

@@ -2,8 +2,8 @@
 // lists of jobs are filtered.
 
 import { html } from "../preact.js";
-import { callApi } from "../store.js";
-import { Failure, Note, Waiting } from "../shared/components.js";
+
+import { Note, Waiting } from "../shared/components.js";
 import { formatInteger, linkTo, withQuery } from "../shared/formatters.js";
 import { useResponse } from "../shared/requests.js";
 import { printable } from "../jobs/job_text.js";
@@ -27,11 +27,10 @@ function KeyLink({ group, state, jobKey, text }) {
   return html`<a href=${jobsLink(group, state, jobKey)}>${text}</a>`;
 }
 
-export function QueueKeys({ queue: { group }, actions }) {
+export function QueueKeys({ queue: { group } }) {
   const path = `${groupPath(group)}/keys?limit=${MAX_KEYS}`;
-  const read = (previous) => document.hidden && previous ? previous : callApi(path);
-  const { answer, failure } = useResponse(path, POLL_INTERVAL_MS, read, actions.revision);
-  const details = useResponse(groupPath(group), POLL_INTERVAL_MS, undefined, actions.revision);
+  const { answer, failure } = useResponse(path, POLL_INTERVAL_MS);
+  const details = useResponse(groupPath(group), POLL_INTERVAL_MS);
   if (answer === null) return html`<${Waiting} failure=${failure} text="Counting the keys …" />`;
   const { keys, key_count: keyCount, complete } = answer;
   const link = (key, state, text) =>
@@ -63,7 +62,7 @@ export function QueueKeys({ queue: { group }, actions }) {
       </form>
       <span class="small soft">${summary.filter(Boolean).join(" ")}</span>
     </div>
-    <${Failure} text=${failure} />
+
     ${keys.length === 0
       ? html`<${Note} kind="empty">No job is waiting or running.<//>`
       : html`<${PlainTable} columns=${columns} rows=${keys} keyOf=${({ key }) =>

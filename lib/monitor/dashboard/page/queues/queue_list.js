@@ -6,7 +6,7 @@ import { Reason } from "../cluster/findings.js";
 import { recentCompletions } from "./job_chart.js";
 import { useHistory } from "../history/past.js";
 import { Badge, Note } from "../shared/components.js";
-import { duration, formatCompact, formatInteger, linkTo } from "../shared/formatters.js";
+import { counted, duration, formatCompact, formatInteger, linkTo } from "../shared/formatters.js";
 import {
   byUrgency,
   jobsIn,
@@ -44,8 +44,7 @@ export function totalsOf(queues) {
 const MAX_LISTED = 100;
 const MAX_LINKS_WITHOUT_SEARCH = 8;
 
-export function HealthBadges({ health }) {
-  const badges = health.problems.length > 0 ? health.problems : [health];
+export function HealthBadges({ health: { badges } }) {
   return html`<span class="badges">${
     badges.map(({ level, label }) => html`<${Badge} key=${label} state=${level}>${label}<//>`)
   }</span>`;
@@ -83,7 +82,7 @@ export function QueueSummary({ queues, findings }) {
   ];
   const line = (queue) =>
     html`<tr key=${queue.group}>
-      <th scope="row"><a href=${linkTo("jobs", queue.group)}>${queue.group}</a></th>
+      <th scope="row"><a href=${linkTo("jobs", queue.group)}>${queue.label}</a></th>
       <td><${HealthBadges} health=${queue.health} /></td>
       ${
       figures.map(([name, cell]) => html`<td class="number" data-title=${name}>${cell(queue)}</td>`)
@@ -113,8 +112,8 @@ export function QueueSummary({ queues, findings }) {
 function useSearch(queues) {
   const [text, setText] = useState("");
   const term = text.trim().toLowerCase();
-  const matches = queues.filter(({ group, topics }) =>
-    [group, ...topics].some((name) => name.toLowerCase().includes(term))
+  const matches = queues.filter(({ label, topics }) =>
+    [label, ...topics].some((name) => name.toLowerCase().includes(term))
   );
   const field = html`
     <input type="search" aria-label="Filter queues" placeholder="Filter queues"
@@ -145,20 +144,20 @@ export function QueueCards({ queues }) {
 
 function QueueCard({ queue, moments }) {
   const completed = useMemo(() => recentCompletions(moments, queue), [moments, queue]);
-  const { group, topics, workers, counts, health } = queue;
+  const { group, label, topics, workers, counts, health } = queue;
   const states = Object.keys(STATES).filter((state) => isShown(state, counts));
   const waitMs = oldestReadyAgeMs(counts);
   return html`
     <article class="card queue-card">
-      <div class="row"><h3><a href=${linkTo("jobs", group)}>${group}</a></h3>
+      <div class="row"><h3><a href=${linkTo("jobs", group)}>${label}</a></h3>
         <span class="push"><${HealthBadges} health=${health} /></span></div>
-      <p class="small soft">${topics.join(", ")} · ${formatWorkers(workers)}${waitMs === null
+      <p class="small soft">${topics.join(", ")} · ${counted(workers, "worker")}${waitMs === null
         ? ""
         : ` · longest wait ${duration(waitMs)}`}</p>
       <${StateBar} counts=${{ ...counts, completed }} />
       <p class="small soft completions"><i class="dot completed"></i> ${completed === 0
-        ? "0"
-        : html`<a href=${linkTo("jobs", group, "completed")}>${
+        ? "None recorded as"
+        : html`At least <a href=${linkTo("jobs", group, "completed")}>${
           formatInteger(completed)
         }</a>`} completed recently</p>
       <dl class="counts">${states.map((state) =>
@@ -174,8 +173,6 @@ function QueueCard({ queue, moments }) {
     </article>
   `;
 }
-
-export const formatWorkers = (count) => `${formatInteger(count)} worker${count === 1 ? "" : "s"}`;
 
 /** Draws the share of each state. A state with few jobs keeps a visible width. */
 function StateBar({ counts }) {
@@ -198,13 +195,15 @@ export function QueueLinks({ queues, chosen }) {
       <a href="#/jobs">← All queues</a>
       <${SearchBox} />
       ${queues.length > MAX_LINKS_WITHOUT_SEARCH && field}
-      ${matches.map(({ group, counts, health }) =>
+      ${matches.map(({ group, label, paused, counts, health }) =>
         html`
           <a key=${group} class="queue" href=${linkTo("jobs", group)}
             aria-current=${group === chosen ? "true" : undefined}>
-                    <span class="name">${group}</span>
-                    ${health.problems.length > 0
-                      ? html`<${Badge} state=${health.level}>${health.label}<//>`
+                    <span class="name">${label}</span>
+                    ${health.problems.length > 0 || paused
+                      ? html`<${Badge} state=${health.level}>${health.label}${
+                        paused && health.label !== "paused" && ", paused"
+                      }<//>`
                       : html`<span class="small" title="Ready jobs">${
                         formatCompact(waitingJobs(counts))
                       }</span>`}

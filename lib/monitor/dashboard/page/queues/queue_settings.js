@@ -1,10 +1,11 @@
 // This module shows a queue's settings, the command that changes them, and the button that deletes it.
 
 import { html } from "../preact.js";
-import { Failure, Waiting } from "../shared/components.js";
+import { openDialog } from "../shared/actions.js";
+import { Waiting } from "../shared/components.js";
 import { bytes, formatInteger, linkTo } from "../shared/formatters.js";
 import { useResponse } from "../shared/requests.js";
-import { argumentWord, ClientCommand } from "../cluster/findings.js";
+import { ClientCommand } from "../cluster/findings.js";
 import { formatSeconds } from "../jobs/job_text.js";
 import { DeleteQueueDialog } from "./queue_forms.js";
 import { groupPath } from "./queues.js";
@@ -82,17 +83,16 @@ function Overrides({ group, overrides }) {
       `
     )}</dl>
     <p class="small">To return to the code's settings: <${ClientCommand}
-      words=${`group set --reset-omitted ${argumentWord(group)}`} /></p>
+      words="group set --reset-omitted" group=${group} /></p>
   `;
 }
 
-export function QueueSettings({ queue, queues, actions }) {
+export function QueueSettings({ queue, queues, abilities }) {
   const { group, paused } = queue;
   const path = groupPath(group);
-  const { answer, failure } = useResponse(path, POLL_INTERVAL_MS, undefined, actions.revision);
+  const { answer, failure } = useResponse(path, POLL_INTERVAL_MS);
   if (answer === null) return html`<${Waiting} failure=${failure} text="Loading the settings …" />`;
   return html`
-    <${Failure} text=${failure} />
     <dl class="queue-settings">${rowsOf(answer.settings, paused).map(([name, value]) =>
       html`
         <div key=${name}>
@@ -101,15 +101,14 @@ export function QueueSettings({ queue, queues, actions }) {
         </div>
       `
     )}</dl>
-    <p class="small">To change them: <${ClientCommand} words=${`group set ${
-      argumentWord(group)
-    } --timeout 5m`} /></p>
+    <p
+      class="small">To change them: <${ClientCommand} words="group set --timeout 5m" group=${group} /></p>
     <${Overrides} group=${group} overrides=${answer.overrides ?? []} />
-    ${actions.ownTopics !== null && html`<p class="row buttons"><button type="button"
+    ${abilities.ownTopics !== null && html`<p class="row buttons"><button type="button"
       onClick=${() =>
-      actions.open(
+      openDialog(
         DeleteQueueDialog,
-        deletionOf(queue, queues, actions.ownTopics),
+        deletionOf(queue, queues, abilities.ownTopics),
       )}>Delete queue</button></p>`}
   `;
 }

@@ -1,7 +1,12 @@
 // This module lists the schedules of a queue's topics, and adds, changes, pauses and deletes them.
 
-import { html, useState } from "../preact.js";
+import { html } from "../preact.js";
 import { callApi } from "../store.js";
+import { attempt, openDialog } from "../shared/actions.js";
+import { changeQuery, currentQuery } from "../shared/route.js";
+import { timeInZone } from "../shared/times.js";
+import { formatSeconds } from "../jobs/job_text.js";
+
 import { Failure, Note, options, RelativeTime, Waiting } from "../shared/components.js";
 import { bodyOf, formatInteger, previewOf } from "../shared/formatters.js";
 import { useResponse } from "../shared/requests.js";
@@ -20,7 +25,10 @@ async function readSchedules(topics) {
   const results = await Promise.all(topics.map((topic) =>
     callApi(schedulesPath(topic)).then(
       ({ schedules }) => ({ schedules }),
-      (error) => ({ schedules: [], failure: error.message }),
+      (error) => {
+        if (error.code !== "not_authorized") throw error;
+        return { schedules: [], failure: error.message };
+      },
     )
   ));
   return {
@@ -45,24 +53,17 @@ export function schedulePage(schedules, text, start) {
   return { shown: matches.slice(starts.at(-1), end), count: matches.length, starts, next };
 }
 
-export function Schedules({ queue: { group, topics }, actions }) {
-  const [{ text, start }, setView] = useState({ text: "", start: 0 });
+export function Schedules({ queue: { group, topics }, abilities: { sendableTopics } }) {
+  const query = currentQuery();
+  const [text, start] = [query.get("text") ?? "", Number(query.get("start")) || 0];
   const read = () => readSchedules(topics);
-  const { answer } = useResponse(topics.join(), POLL_INTERVAL_MS, read, actions.revision);
-  if (answer === null) return html`<${Waiting} failure=${null} text="Loading the schedules …" />`;
+  const { answer, failure: readFailure } = useResponse(topics.join(), POLL_INTERVAL_MS, { read });
+  if (answer === null) {
+    return html`<${Waiting} failure=${readFailure} text="Loading the schedules …" />`;
+  }
   const { schedules, failure } = answer;
   const { shown, count, starts, next } = schedulePage(schedules, text, start);
-  const edit = (schedule) => actions.open(ScheduleDialog, { topics, schedule });
-  const run = (schedule) =>
-    actions.attempt(async () => {
-      const { address } = await callApi(`${schedulePath(schedule)}/run`, {});
-      return `Schedule ${schedule.name} added job ${address}.`;
-    });
-  const toggle = (schedule) =>
-    actions.attempt(async () => {
-      await callApi(`${schedulePath(schedule)}/${schedule.paused ? "resume" : "pause"}`, {});
-      return `Schedule ${schedule.name} was ${schedule.paused ? "resumed" : "paused"}.`;
-    });
+  const add = () => openDialog(ScheduleDialog, { topics: sendableTopics, schedule: null });
   const sharing =
     "A schedule belongs to its topic, so all subscriptions of that topic run its jobs.";
   return html`
@@ -70,11 +71,12 @@ export function Schedules({ queue: { group, topics }, actions }) {
       html`<p class="small soft">${sharing}</p>`}
     <div class="row toolbar">
       <input type="search" class="long" aria-label="Search schedules" placeholder="Search schedules"
-        value=${text} onInput=${(event) => setView({ text: event.target.value, start: 0 })} />
+        value=${text} onInput=${(event) => changeQuery({ text: event.target.value, start: "" })} />
       <span class="small soft" role="status">${schedules.length === 0
         ? "A schedule adds a job to the queue at each tick."
         : `${formatInteger(count)} of ${formatInteger(schedules.length)}`}</span>
-      <button type="button" class="push" onClick=${() => edit(null)}>Add a schedule</button></div>
+      ${sendableTopics.length > 0 &&
+        html`<button type="button" class="push" onClick=${add}>Add a schedule</button>`}</div>
     <${Failure} text=${failure} />
     ${schedules.length === 0
       ? failure === null &&
@@ -82,37 +84,50 @@ export function Schedules({ queue: { group, topics }, actions }) {
       : html`<ol class="job-list">${
         shown.map((schedule) =>
           html`
-            <${Schedule} key=${schedulePath(schedule)} schedule=${schedule} edit=${() =>
-              edit(schedule)}
-              run=${() => run(schedule)} toggle=${() => toggle(schedule)}
-              remove=${() => actions.open(DeleteDialog, { schedule })} />
+            <${Schedule} key=${schedulePath(schedule)} schedule=${schedule}
+              mayChange=${sendableTopics.includes(schedule.topic)} />
           `
         )
       }</ol>`}
     <${Pages} starts=${starts} next=${next}
-      setStarts=${(visited) => setView({ text, start: visited.at(-1) })} />
+      setStarts=${(visited) => changeQuery({ start: visited.at(-1) || "" })} />
   `;
 }
 
-function Schedule({ schedule, edit, run, toggle, remove }) {
+function Schedule({ schedule, mayChange }) {
   const { name, topic, cron, zone, next_at: next, last_at: last, problem, warning } = schedule;
   const { every_seconds: every, paused } = schedule;
-  const moment = (label, time) =>
-    time !== null && [` · ${label} `, html`<${RelativeTime} time=${time} />`];
+  const tick = (label, time) =>
+    time !== null &&
+    html`${` · ${label} ${timeInZone(Date.parse(time), zone)}, `}<${RelativeTime} time=${time} />`;
+  const run = async () => {
+    const { address } = await callApi(`${schedulePath(schedule)}/run`, {});
+    return `Schedule ${name} added job ${address}.`;
+  };
+  const toggle = async () => {
+    await callApi(`${schedulePath(schedule)}/${paused ? "resume" : "pause"}`, {});
+    return `Schedule ${name} was ${paused ? "resumed" : "paused"}.`;
+  };
+  const button = (label, act) => html`<button type="button" onClick=${act}>${label}</button>`;
   return html`
     <li class="job">
       <div class="row">
-        <strong>${name}</strong><span class="tag mono">${cron || `every ${every} s`}</span>
+        <strong>${name}</strong>
+        <span class="tag mono">${cron || `every ${formatSeconds(every)}`}</span>
         ${paused && html`<span class="tag">paused</span>`}
-        <span class="small soft facts">${zone} · to ${topic}${moment("next", next)}${moment(
+        <span class="small soft facts">to ${topic}${tick("next", next) || ` · ${zone}`}${tick(
           "last",
           last,
         )}</span>
-        <span class="row push job-actions">
-          <button type="button" onClick=${run}>Run now</button>
-          <button type="button" onClick=${toggle}>${paused ? "Resume" : "Pause"} ticks</button>
-          ${isEditable(schedule) && html`<button type="button" onClick=${edit}>Edit</button>`}
-          <button type="button" onClick=${remove}>Delete</button></span>
+        ${mayChange && html`
+          <span class="row push job-actions">
+            ${button("Run now", () => attempt(run))}
+            ${button(paused ? "Resume ticks" : "Pause ticks", () => attempt(toggle))}
+            ${isEditable(schedule) &&
+              button("Edit", () => openDialog(ScheduleDialog, { topics: [topic], schedule }))}
+            ${button("Delete", () => openDialog(DeleteDialog, { schedule }))}
+          </span>
+        `}
       </div>
       <p class="preview mono">${previewOf(bodyOf(schedule))}</p>
       <${Failure} text=${problem} />
@@ -130,7 +145,7 @@ function isEditable(schedule) {
 }
 
 /** Adds a schedule, or changes `schedule` if that is not null. */
-function ScheduleDialog({ topics, schedule, perform, close }) {
+function ScheduleDialog({ topics, schedule }) {
   const localZone = Intl.DateTimeFormat().resolvedOptions().timeZone;
   const { name = "", cron = "", zone = localZone, missed = "latest" } = schedule ?? {};
   const message = schedule === null ? {} : {
@@ -145,13 +160,13 @@ function ScheduleDialog({ topics, schedule, perform, close }) {
     }
     const times = cron ? { cron, zone } : { every_seconds: Number(every) };
     const body = { ...times, missed, ...messageOf(values) };
-    if (schedule === null) await refuseExisting(topic, name);
+    await requireAsShown("save", { topic, name }, schedule);
     const { schedule: { warning } } = await callApi(schedulePath({ topic, name }), body, "PUT");
     return `Schedule ${name} was saved.${warning ? ` ${warning}.` : ""}`;
   };
   return html`
     <${Dialog} title=${schedule === null ? "Add a schedule" : `Edit schedule ${name}`} action="Save"
-      close=${close} submit=${(values) => perform(() => save(values))}>
+      submit=${save}>
       <div class="controls-grid">
         <${Field}
           label="Name"><input name="name" required autocomplete="off" defaultValue=${name}
@@ -176,21 +191,32 @@ function ScheduleDialog({ topics, schedule, perform, close }) {
   `;
 }
 
-/** Throws if a schedule with this name exists, because the API would silently replace it. */
-async function refuseExisting(topic, name) {
-  const { schedules } = await callApi(schedulesPath(topic));
-  if (!schedules.some((schedule) => schedule.name === name)) return;
-  throw new Error(`Cannot add schedule ${name}: it exists. Edit it, or choose another name`);
+/** Returns what the form would overwrite. The other fields change with each tick. */
+function definitionOf(schedule) {
+  const { next_at: _, last_at: _last, problem: _problem, warning: _warning, ...rest } = schedule;
+  return JSON.stringify({ ...rest, paused: null });
 }
 
-function DeleteDialog({ schedule, perform, close }) {
+/** The API would silently replace another user's change. `shown` is null for a new schedule. */
+async function requireAsShown(verb, { topic, name }, shown) {
+  const { schedules } = await callApi(schedulesPath(topic));
+  const current = schedules.find((schedule) => schedule.name === name) ?? null;
+  if ((current && definitionOf(current)) === (shown && definitionOf(shown))) return;
+  const reason = shown === null
+    ? "it exists. Edit it, or choose another name"
+    : "it was changed or deleted meanwhile. Close this dialog to see that";
+  throw new Error(`Cannot ${verb} schedule ${name}: ${reason}`);
+}
+
+function DeleteDialog({ schedule }) {
   const remove = async () => {
+    await requireAsShown("delete", schedule, schedule);
     await callApi(schedulePath(schedule), {}, "DELETE");
     return `Schedule ${schedule.name} was deleted.`;
   };
   return html`
     <${Dialog} title=${`Delete schedule ${schedule.name}?`} action="Delete" isDestructive
-      submit=${() => perform(remove)} close=${close}>
+      submit=${remove}>
       <p>It sends no further jobs. The jobs that it has sent stay in the queue.</p>
       <//>
   `;

@@ -2,7 +2,9 @@
 // Both put their fields into the URL, so that a search can be shared.
 
 import { html, useState } from "../preact.js";
-import { formatTimestamp, withQuery } from "../shared/formatters.js";
+import { withQuery } from "../shared/formatters.js";
+import { localParts, zoneAt } from "../shared/times.js";
+import { groupLabel } from "../store.js";
 import { Field } from "../shared/dialog.js";
 import { TIME_FIELDS } from "./search_pages.js";
 
@@ -45,9 +47,14 @@ export function SearchFilters({ fields, groups, states, repeat }) {
   };
   const input = (name) =>
     html`<input name=${name} autocomplete="off" defaultValue=${fields[name]} />`;
-  const time = (name) => {
-    const value = fields[name] && formatTimestamp(Date.parse(fields[name])).slice(0, 16);
-    return html`<input type="datetime-local" name=${name} max="9999-12-31T23:59" defaultValue=${value} />`;
+  const time = (name, label) => {
+    const parts = localParts(Date.parse(fields[name]));
+    const value = parts && `${parts.date}T${parts.clock.slice(0, 5)}`;
+    const zone = zoneAt(parts ? Date.parse(fields[name]) : Date.now());
+    return html`<${Field} label=${label} hint=${`(${zone})`}>
+      <input type="datetime-local" name=${name} max="9999-12-31T23:59" defaultValue=${
+      value ?? ""
+    } /><//>`;
   };
   const select = (name, all, choices) =>
     html`<select name=${name}>${
@@ -72,15 +79,15 @@ export function SearchFilters({ fields, groups, states, repeat }) {
           <${Field} label="Queue">${select(
             "group",
             "All queues",
-            names.map((name) => [name, name]),
+            names.map((name) => [name, groupLabel(name)]),
           )}<//>
           <${Field} label="State">${select("state", "All states", Object.entries(states))}<//>
           <${Field} label="Id begins with">${input("id_prefix")}<//>
           <${Field} label="Key is">${input("key")}<//>
-          <${Field} label="Finished or died since">${time("ended_since")}<//>
-          <${Field} label="Finished or died until">${time("ended_until")}<//>
-          <${Field} label="Added or finished since">${time("since")}<//>
-          <${Field} label="Added or finished until">${time("until")}<//>
+          ${time("ended_since", "Finished or died since")}
+          ${time("ended_until", "Finished or died until")}
+          ${time("since", "Added or finished since")}
+          ${time("until", "Added or finished until")}
         </div>
       </details>
     </form>

@@ -25,27 +25,28 @@ export function conditionsOf({ text, ...others }, topics) {
 }
 
 /**
- * Continues a search, and yields all that has been found after each request. `read` sends a request.
+ * Continues a search, and returns all that has been found. `read` sends a request.
  * `next` is undefined before the first page, and null after the last.
  */
-export async function* continueSearch(found, conditions, read) {
+export async function continueSearch(found, conditions, read) {
   const wanted = found.jobs.length + PAGE_SIZE;
-  for (let count = 0; count < MAX_REQUESTS; count += 1) {
+  for (let count = 0; count < MAX_REQUESTS && found.next !== null; count += 1) {
     const page = await read({
       ...conditions,
       after: found.next,
       limit: wanted - found.jobs.length,
     });
     const omissions = [...found.omissions, ...page.omissions].map((one) => [one.message, one]);
-    yield found = {
+    found = {
       ...found,
       jobs: [...found.jobs, ...page.jobs],
       omissions: [...new Map(omissions).values()],
       searchedBackTo: page.searched_back_to,
       next: page.next,
     };
-    if (found.next === null || found.jobs.length >= wanted) return;
+    if (found.jobs.length >= wanted) break;
   }
+  return found;
 }
 
 /**
@@ -68,25 +69,49 @@ export async function keysOfResults(group, results, read) {
   return keys;
 }
 
+/** A rerun leaves out cancelled and expired jobs, unless its filter names their state. */
+export const canRunAgain = ({ state, ended_at: endedAt, input }, filter) =>
+  endedAt !== null && input === "kept" &&
+  (state === filter.state || (state !== "cancelled" && state !== "expired"));
+
 /**
- * Returns what running all found jobs again means: the `counts` of those that have ended by group,
- * and a `filter` that excludes the jobs that end after the search. Returns null if there is no such
- * job, or no condition.
+ * Returns the `group` and the `filter` with which all found jobs run again. The filter excludes the
+ * jobs that end after the search. Returns null if there is no such job, or no condition.
  */
-export function bulkRerunOf({ group: _, ...filter }, { jobs, startedMs }) {
-  const ended = jobs.filter((job) => job.ended_at !== null && job.input === "kept");
+export function bulkRerunOf({ group, ...filter }, { jobs, startedMs }) {
+  const ended = jobs.filter((job) => canRunAgain(job, filter));
   if (ended.length === 0 || Object.keys(filter).length === 0 || "address" in filter) return null;
   const newestMs = ended.reduce((newest, { time }) => Math.max(newest, Date.parse(time)), 0);
-  const groups = [...Map.groupBy(ended, ({ group }) => group)];
+
   // `until` dates a dead job by when it was added.
   const endMs = Math.min(startedMs, Date.parse(filter.ended_until) || Infinity);
   const isByEnd = "ended_since" in filter || "ended_until" in filter;
   return {
-    counts: new Map(groups.map(([group, { length }]) => [group, length])),
+    group,
     filter: {
       ...filter,
       until: new Date(newestMs).toISOString(),
       ...isByEnd && { ended_until: new Date(endMs).toISOString() },
     },
   };
+}
+
+/** The number of characters that an excerpt shows before a match. */
+const LEAD_CHARACTERS = 30;
+
+/**
+ * Returns the text `before` the first match of a search's text, the `match` and the text `after` it,
+ * or null if there is none. Like the servers, it ignores case and the spaces around punctuation.
+ */
+export function excerptOf(text, term) {
+  const pattern = term.split(/\s*([{}[\],:])\s*/)
+    .map((part, at) => {
+      const literal = part.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
+      return at % 2 === 0 ? literal : `\\s*${literal}\\s*`;
+    }).join("");
+  const match = new RegExp(pattern, "i").exec(text);
+  if (match === null) return null;
+  const from = Math.max(0, match.index - LEAD_CHARACTERS);
+  const before = (from > 0 ? "… " : "") + text.slice(from, match.index);
+  return { before, match: match[0], after: text.slice(match.index + match[0].length) };
 }

@@ -1,12 +1,17 @@
 // This module holds the small components that several views share.
 
 import { html, useMemo, useState } from "../preact.js";
-import { store } from "../store.js";
+import { serverNowMs, store } from "../store.js";
 import { jsonTokens, printable } from "../jobs/job_text.js";
-import { ago, DELETED, duration, formatInteger, formatTimestamp, hexOf } from "./formatters.js";
+import { ago, bytesOf, counted, DELETED, duration, hexOf } from "./formatters.js";
+import { formatTimestamp } from "./times.js";
 
 /** The part of a body that is shown until the user asks for all of it. */
 const INITIAL_CHARACTERS = 20_000;
+const INITIAL_BYTES = 1_024;
+const SPARKLINE_MS = 120_000;
+/** A line is not drawn across a longer time without a sample. */
+const MAX_SAMPLE_GAP_MS = 15_000;
 
 /**
  * The badge style for each state of a server, partition or group. `explain/findings/outage.ts` defines
@@ -43,21 +48,17 @@ export function Badge({ state, children }) {
 
 /** Draws a chart of the last minutes, with its newest value as text. */
 export function Sparkline({ title, name, format, from }) {
-  const values = store.points.slice(-121).map((point) => from?.(point) ?? point[name]);
-  const present = values.filter((value) => value !== null && value !== undefined);
-  const last = values.at(-1) ?? null;
+  const endMs = store.newsMs + store.offsetMs;
+  const points = store.points.filter(({ atMs }) => atMs >= endMs - SPARKLINE_MS);
+  const values = points.map((point) => from?.(point) ?? point[name] ?? null);
+  const present = values.filter((value) => value !== null);
+  const last = endMs - points.at(-1)?.atMs <= MAX_SAMPLE_GAP_MS ? values.at(-1) : null;
   const maximum = Math.max(...present, 1e-9);
-  const x = (index) => 200 - (values.length - 1 - index) * (200 / 120);
-  const parts = [];
-  let continuesLine = false;
-  values.forEach((value, index) => {
-    if (value === null || value === undefined) return void (continuesLine = false);
-    parts.push(
-      `${continuesLine ? "L" : "M"}${x(index).toFixed(1)} ${
-        (38 - 34 * value / maximum).toFixed(1)
-      }`,
-    );
-    continuesLine = true;
+  const parts = points.map(({ atMs }, at) => {
+    if (values[at] === null) return "";
+    const isJoined = values[at - 1] !== null && atMs - points[at - 1]?.atMs <= MAX_SAMPLE_GAP_MS;
+    const [x, y] = [200 - 200 * (endMs - atMs) / SPARKLINE_MS, 38 - 34 * values[at] / maximum];
+    return `${isJoined ? "L" : "M"}${x.toFixed(1)} ${y.toFixed(1)}`;
   });
   const text = `${title}: ${format(last)} now, at most ${format(present.length ? maximum : null)}`;
   return html`
@@ -117,7 +118,7 @@ export function Waiting({ failure, text }) {
 /** Shows a time relative to now, with the exact time as a tooltip. */
 export function RelativeTime({ time }) {
   const atMs = Date.parse(time);
-  const aheadMs = atMs - Date.now() - store.offsetMs;
+  const aheadMs = atMs - serverNowMs();
   const text = aheadMs >= 1_000
     ? `in ${duration(aheadMs)}`
     : aheadMs < -172_800_000
@@ -126,32 +127,50 @@ export function RelativeTime({ time }) {
   return html`<time datetime=${time} title=${formatTimestamp(atMs)}>${text}</time>`;
 }
 
-/** Shows text, as indented JSON if it is JSON, or bytes in hexadecimal. */
-export function Body({ text, base64, absence = DELETED, title = "Body" }) {
+function download(name, data) {
+  const href = URL.createObjectURL(new Blob([data], { type: "application/octet-stream" }));
+  Object.assign(document.createElement("a"), { href, download: name }).click();
+  // The browser reads the URL after the click has returned.
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}
+
+/**
+ * Shows text, as indented JSON if it is JSON, or bytes (`base64` or `data`) in hexadecimal. A long
+ * value is cut until the user asks for all of it, and every value can be downloaded.
+ */
+export function Body({ text, base64, data = null, absence = DELETED, title = "Body" }) {
   const [isRaw, setRaw] = useState(false);
   const [showsAll, setShowsAll] = useState(false);
   const isText = typeof text === "string";
+  const binary = useMemo(() => typeof base64 === "string" ? bytesOf({ base64 }) : data, [
+    base64,
+    data,
+  ]);
   const tokens = useMemo(() => isText ? jsonTokens(text) : null, [text]);
-  const isCut = isText && !showsAll && (tokens === null || isRaw) &&
-    text.length > INITIAL_CHARACTERS;
+  const isIndented = tokens !== null && !isRaw;
+  const [whole, limit] = isText ? [text, INITIAL_CHARACTERS] : [binary, INITIAL_BYTES];
+  const isCut = !showsAll && !isIndented && whole?.length > limit;
   const content = useMemo(() => {
-    if (!isText) return typeof base64 === "string" ? hexOf(base64) : absence;
-    if (tokens === null || isRaw) {
-      return printable(isCut ? text.slice(0, INITIAL_CHARACTERS) : text);
-    }
+    if (whole === null) return absence;
+    if (!isIndented) return (isText ? printable : hexOf)(isCut ? whole.slice(0, limit) : whole);
     return tokens.map(([kind, token]) =>
       kind === "plain" ? token : html`<span class=${kind}>${printable(token)}</span>`
     );
-  }, [text, base64, absence, isRaw, isCut]);
+  }, [whole, absence, isIndented, isCut]);
+  const extension = !isText ? "bin" : tokens === null ? "txt" : "json";
+  const save = () => download(`${title.match(/\w+/)[0].toLowerCase()}.${extension}`, whole);
   return html`
-    <div class="row"><h3>${title}</h3>
-      ${tokens !== null &&
-        html`<label class="small soft push"><input type="checkbox" checked=${isRaw}
-        onChange=${() => setRaw(!isRaw)} /> As sent</label>`}</div>
+    <div class="row body-title"><h3>${title}</h3>
+      <span class="row push small">
+        ${tokens !== null &&
+          html`<label class="soft"><input type="checkbox" checked=${isRaw}
+        onChange=${() => setRaw(!isRaw)} /> As sent</label>`}
+        ${whole !== null && html`<button type="button" onClick=${save}>Download</button>`}
+      </span></div>
     <pre class="body" tabindex="0">${content}</pre>
     ${isCut &&
       html`<button type="button" onClick=${() => setShowsAll(true)}>Show all ${
-        formatInteger(text.length)
-      } characters</button>`}
+        counted(whole.length, isText ? "character" : "byte")
+      }</button>`}
   `;
 }

@@ -1,10 +1,10 @@
 // This module turns numbers, times, bodies and the addresses of views into text.
 
-import { store } from "../store.js";
+import { serverNowMs } from "../store.js";
 import { printable } from "../jobs/job_text.js";
 
 const PREVIEW_CHARACTERS = 300;
-const MAX_HEX_BYTES = 1_024;
+
 export const DELETED = "(retention or compaction has deleted the message)";
 const HIDDEN = "(reading the message needs the consume permission)";
 
@@ -18,6 +18,14 @@ export const formatInteger = (value) =>
   value === null || value === undefined ? "–" : integerFormat.format(value);
 export const formatCompact = (value) => value === null ? "–" : compactFormat.format(value);
 
+/** Returns a number with its noun, such as `1 job` or `1,200 jobs`. */
+export const counted = (count, noun, plural = `${noun}s`) =>
+  `${formatInteger(count)} ${count === 1 ? noun : plural}`;
+
+/** Parses a whole number as `formatInteger` writes it. Returns NaN if it is invalid. */
+export const parseInteger = (text) =>
+  /^(\d+|\d{1,3}(,\d{3})+)$/.test(text.trim()) ? Number(text.replaceAll(",", "")) : NaN;
+
 export function bytes(value) {
   if (value === null) return "–";
   const units = ["B", "KiB", "MiB", "GiB", "TiB"];
@@ -28,35 +36,14 @@ export function bytes(value) {
 
 export function milliseconds(value) {
   if (value === null || value === undefined) return "–";
-  return value >= 1_000 ? `${value / 1_000} s` : `${Number(value.toPrecision(3))} ms`;
-}
-
-export const time = (atMs) => new Date(atMs).toLocaleTimeString("en-GB");
-
-/**
- * Formats a time in the browser's time zone, with milliseconds, in a form that the search form
- * accepts.
- */
-export function formatTimestamp(atMs) {
-  const local = new Date(atMs - new Date(atMs).getTimezoneOffset() * 60_000);
-  // A message's timestamp can be any number.
-  if (Number.isNaN(local.getTime())) return String(atMs);
-  return local.toISOString().replace("T", " ").replace("Z", "");
-}
-
-/**
- * Parses a time such as `2030-01-31 12:00` in the browser's time zone. Returns NaN if it is
- * invalid.
- */
-export function parseTime(text) {
-  // A date without a time would be parsed as UTC.
-  return new Date(/^\d+-\d+-\d+$/.test(text.trim()) ? `${text} 00:00` : text).getTime();
+  const rounded = Number(value.toPrecision(3));
+  return rounded >= 1_000 ? `${rounded / 1_000} s` : `${rounded} ms`;
 }
 
 /** Formats how long ago a time on the server's clock was. */
 export function ago(atMs) {
   if (atMs === null) return "unknown";
-  const seconds = (Date.now() + store.offsetMs - atMs) / 1_000;
+  const seconds = (serverNowMs() - atMs) / 1_000;
   if (seconds < 1.5) return "now";
   if (seconds < 90) return `${Math.round(seconds)} s ago`;
   return seconds < 5_400
@@ -75,8 +62,26 @@ export function duration(value) {
   return hours < 48 ? `${hours} h` : `${Math.round(hours / 24)} days`;
 }
 
+const UNITS_MS = {
+  day: 86_400_000,
+  hour: 3_600_000,
+  minute: 60_000,
+  second: 1_000,
+  millisecond: 1,
+};
+
+/** Formats a setting without rounding it, such as `1 hour 40 minutes`. */
+export function exactDuration(durationMs) {
+  let restMs = durationMs;
+  return Object.entries(UNITS_MS).flatMap(([unit, unitMs]) => {
+    const count = Math.floor(restMs / unitMs);
+    restMs -= count * unitMs;
+    return count === 0 ? [] : [counted(count, unit)];
+  }).join(" ");
+}
+
 /** Formats the duration since a time on the server's clock. */
-export const durationSince = (atMs) => duration(Math.max(0, Date.now() + store.offsetMs - atMs));
+export const durationSince = (atMs) => duration(Math.max(0, serverNowMs() - atMs));
 
 /** Returns the URL of a view, for parts such as `"topics", "logs", 0`. */
 export const linkTo = (...parts) => `#/${parts.map(encodeURIComponent).join("/")}`;
@@ -94,13 +99,18 @@ export function bodyOf({ message, message_base64: base64, message_hidden: isHidd
 }
 
 export function previewOf({ text, base64, absence = DELETED }) {
-  if (typeof text === "string") return printable(text.slice(0, PREVIEW_CHARACTERS)) || "(empty)";
+  if (typeof text === "string") {
+    const rest = text.length > PREVIEW_CHARACTERS ? " …" : "";
+    return printable(text.slice(0, PREVIEW_CHARACTERS)) + rest || "(empty)";
+  }
   return typeof base64 === "string" ? `(${bytes(atob(base64).length)} of binary data)` : absence;
 }
 
-export function hexOf(base64) {
-  const raw = atob(base64);
-  const hex = [...raw.slice(0, MAX_HEX_BYTES)]
-    .map((character) => character.charCodeAt(0).toString(16).padStart(2, "0"));
-  return hex.join(" ") + (raw.length > MAX_HEX_BYTES ? ` … (${bytes(raw.length)})` : "");
-}
+/** Returns the bytes of a `text` or a `base64`. */
+export const bytesOf = ({ text, base64 }) =>
+  typeof text === "string"
+    ? new TextEncoder().encode(text)
+    : Uint8Array.from(atob(base64), (character) => character.charCodeAt(0));
+
+export const hexOf = (data) =>
+  Array.from(data, (byte) => byte.toString(16).padStart(2, "0")).join(" ");

@@ -1,9 +1,68 @@
-// This module holds the theme selector and the controls for signing in and out, which the dashboard
-// and the single-group page share.
+// The dashboard and the single-group page share this frame: the start of a page, the banner that says
+// what is out of date, the theme selector, and the controls for signing in and out.
 
-import { html, useEffect, useState } from "../preact.js";
-import { canSignOut, signIn, signOut } from "../session.js";
+import { html, render, useEffect, useState } from "../preact.js";
+import { bindToSession, canSignOut, signIn, signOut } from "../session.js";
+import { serverNowMs, store, useStore, watchConnection } from "../store.js";
+import { ActionViews, watchActions } from "./actions.js";
 import { Note, options } from "./components.js";
+import { Field } from "./dialog.js";
+import { ago } from "./formatters.js";
+import { oldestOutdatedRead } from "./requests.js";
+import { time } from "./times.js";
+
+/** Finding that the managers have no majority takes the server up to about this long. */
+const MAX_STATE_AGE_MS = 10_000;
+
+export async function startPage(App) {
+  const Page = () => {
+    useStore();
+    return html`
+      <${App} />
+      <${ActionViews} />
+    `;
+  };
+  await bindToSession();
+  watchConnection();
+  watchActions();
+  render(html`<${Page} />`, document.getElementById("app"));
+}
+
+const dated = (atMs) => `${time(atMs)} (${ago(atMs)})`;
+
+/** Returns what the page does not know as a title and a text, or null if all its data is current. */
+function gapInKnowledge() {
+  const { by, entries, observedMs } = store;
+  const cluster = entries.get("cluster");
+  const read = oldestOutdatedRead();
+  const age = read?.atMs ? ` Some data below is from ${dated(read.atMs)}.` : "";
+  if (cluster?.stale) {
+    const { fromMs, noticedMs } = cluster.outage;
+    const since = fromMs === null ? `at least ${time(noticedMs)}` : time(fromMs);
+    const text = `This page shows the last state known to ${by}.${age}`;
+    return [`The managers have had no majority since ${since}.`, text];
+  }
+  if (cluster !== undefined && serverNowMs() - observedMs > MAX_STATE_AGE_MS) {
+    const text = `Some data below is from ${dated(observedMs)}.`;
+    return [`${by} cannot read all of the cluster's state.`, text];
+  }
+  if (read === null) return null;
+  const title = read.atMs === null ? "Some data is missing." : "This page is out of date.";
+  return [title, `${read.failure ?? "The server is slow to answer"}.${age}`];
+}
+
+/** `children` say where else to look if this page's server does not answer. */
+export function Banner({ children }) {
+  if (store.link === "lost") {
+    const title = `${store.by} does not answer.`;
+    const since = dated(store.newsMs + store.offsetMs);
+    const text = ` The data below is from ${since}. This page reconnects automatically. `;
+    return html`<div class="banner lost"><strong role="alert">${title}</strong>${text}${children}</div>`;
+  }
+  const [title, text] = gapInKnowledge() ?? [];
+  return title !== undefined &&
+    html`<div class="banner outdated"><strong role="status">${title}</strong>${` ${text}`}</div>`;
+}
 
 export function ThemeButton() {
   const [theme, setTheme] = useState(localStorage.getItem("theme") ?? "auto");
@@ -30,18 +89,22 @@ export function SignIn() {
   const submit = async (event) => {
     event.preventDefault();
     setFailure(
-      await signIn(event.target.elements.user.value, event.target.elements.token.value).then(
+      await signIn(event.target.elements.user.value.trim(), event.target.elements.token.value).then(
         () => null,
         (error) => error.message,
       ),
     );
   };
-  return html`<form class="card signin" onSubmit=${submit}>
-    <h2>Sign in</h2>
-    <label>User <input name="user" autocomplete="off" placeholder="leave empty to use a token" /></label>
-    <label>Password or token <input name="token" type="password" autocomplete="off" required /></label>
-    <button class="main">Sign in</button>
-    <p class="small soft">Run <code>trilog token client</code> to print the client token. The browser keeps only a session cookie.</p>
-    ${failure && html`<${Note} kind="failed">${failure}<//>`}
-  </form>`;
+  return html`
+    <form class="card signin" onSubmit=${submit}>
+      <h2>Sign in</h2>
+      <${Field} label="User" hint="(leave empty to use a token)">
+          <input name="user" autocomplete="off" autocapitalize="off" /><//>
+        <${Field} label="Password or token">
+          <input name="token" type="password" autocomplete="off" required /><//>
+        <button class="main">Sign in</button>
+        <p class="small soft">Run <code>trilog token client</code> to print the client token. The browser keeps only a session cookie.</p>
+        ${failure && html`<${Note} kind="failed">${failure}<//>`}
+      </form>
+  `;
 }

@@ -8,9 +8,13 @@ let unsettled = null;
 
 export const newRequestId = () => crypto.getRandomValues(new Uint32Array(4)).join("-");
 
-/** Calls `send` with the headers of a change. A refusal must have the `status` of its response. */
-export async function sendChange(method, path, body, send, nowMs = Date.now()) {
+/**
+ * Calls `send` with the headers of a change, unless the same change is in flight. A refusal must have
+ * the `status` of its response.
+ */
+export function sendChange(method, path, body, send, nowMs = Date.now()) {
   const content = JSON.stringify([method, path, body]);
+  if (unsettled?.content === content && unsettled.response !== null) return unsettled.response;
   const isRetry = unsettled?.content === content && nowMs - unsettled.startMs < REUSE_MS;
   const change = unsettled = isRetry ? unsettled : { content, id: newRequestId(), startMs: nowMs };
   const settle = () => unsettled = unsettled === change ? null : unsettled;
@@ -18,13 +22,18 @@ export async function sendChange(method, path, body, send, nowMs = Date.now()) {
   const headers = "request_id" in body
     ? {}
     : { "trilog-request-id": change.id, "trilog-retry": String(isRetry) };
-  try {
-    const response = await send(headers);
+  const succeed = (response) => {
     settle();
     return response;
-  } catch (error) {
+  };
+  const fail = (error) => {
+    change.response = null;
+    if (error.code === undefined) {
+      throw new Error(`${error.message}. The change may have been made`, { cause: error });
+    }
     // The cluster would repeat a stored refusal even after its cause has gone.
-    if (error.code !== undefined && error.status < 500) settle();
+    if (error.status < 500) settle();
     throw error;
-  }
+  };
+  return change.response = (async () => await send(headers))().then(succeed, fail);
 }

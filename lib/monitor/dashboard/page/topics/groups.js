@@ -5,13 +5,15 @@
 // (`sinceMs`), and the `trend`.
 
 import { html } from "../preact.js";
-import { entriesOf, store } from "../store.js";
-import { Badge, Failure, Note, Sparkline, Waiting } from "../shared/components.js";
-import { ago, duration, formatInteger, linkTo, time } from "../shared/formatters.js";
+import { entriesOf, groupLabel } from "../store.js";
+import { Badge, Note, Sparkline, Waiting } from "../shared/components.js";
+import { ago, duration, formatInteger, linkTo } from "../shared/formatters.js";
+import { time } from "../shared/times.js";
 import { useResponse } from "../shared/requests.js";
 import { ClientCommand } from "../cluster/findings.js";
 import { PARTITION_COLUMN, partitionLabel, PlainTable, Table } from "../shared/table.js";
 import { oldestReadyAgeMs, waitingJobs } from "../queues/queue_health.js";
+import { HealthBadges } from "../queues/queue_list.js";
 import { useQueues } from "../queues/queues.js";
 import { formatLag } from "./topics.js";
 import { Work } from "./work.js";
@@ -27,7 +29,8 @@ export function Groups({ segments: [selectedId] }) {
     return html`<${Note} kind="empty">No group has consumed anything yet.
       <${ClientCommand} words="consume TOPIC --group NAME --follow" /><//>`;
   }
-  const selected = groups.find(({ id }) => id === selectedId);
+  // The link of a finding names a group as its command does.
+  const selected = groups.find(({ id, label }) => id === selectedId || label === selectedId);
   const DetailView = selected === undefined
     ? UnlistedGroup
     : selected.state === "work"
@@ -37,9 +40,9 @@ export function Groups({ segments: [selectedId] }) {
     <section class="card">
       <h2>Groups</h2>
       <${Table} name="groups" columns=${GROUP_COLUMNS} rows=${groups} keyOf=${({ id }) => id}
-        isChosen=${({ id }) => id === selectedId} />
+        isChosen=${({ id }) => id === selected?.id} />
     </section>
-    ${selectedId && html`<${DetailView} key=${selectedId} name=${selectedId} />`}
+    ${selectedId && html`<${DetailView} key=${selectedId} name=${selected?.id ?? selectedId} />`}
   `;
 }
 
@@ -65,13 +68,14 @@ const longestLagOf = ({ reads: topicLags }) =>
 const GROUP_COLUMNS = [
   {
     title: "Group",
-    value: ({ id }) => id,
-    cell: (id) => html`<a href=${linkTo("groups", id)}>${id}</a>`,
+    value: ({ label }) => label,
+    cell: (label, { id }) => html`<a href=${linkTo("groups", id)}>${label}</a>`,
   },
   {
     title: "State",
     value: ({ state, queue }) => queue?.health.label ?? state,
-    cell: (state, { queue }) => html`<${Badge} state=${queue?.health.level ?? state}>${state}<//>`,
+    cell: (state, { queue }) =>
+      queue ? html`<${HealthBadges} health=${queue.health} />` : html`<${Badge} state=${state} />`,
   },
   { title: "Members", value: ({ members }) => members, cell: formatInteger, number: true },
   { title: "Partitions", value: ({ partitions }) => partitions, cell: formatInteger, number: true },
@@ -107,7 +111,7 @@ function UnlistedGroup({ name }) {
 
 /** Shows one consumer group. */
 function ConsumerGroup({ name }) {
-  const { answer: response, failure } = useResponse(
+  const { answer: response, atMs, failure } = useResponse(
     `/dashboard/group?group=${encodeURIComponent(name)}`,
     2_000,
   );
@@ -123,15 +127,15 @@ function ConsumerGroup({ name }) {
     ["Partitions", ({ id }) => offsets.filter(({ owner }) => owner === id).length, "number"],
     ["Last heartbeat", ({ heardMs: lastHeartbeatMs }) => ago(lastHeartbeatMs)],
   ];
-  return html`<section class="card"><h2>${name}</h2>
+  return html`<section class="card"><h2>${groupLabel(name)}</h2>
     <div class="sparks"><${Sparkline} title="Consumer lag" from=${(point) =>
     lagMsAt(point, name)} format=${duration} /></div>
     <p class="small soft">Generation ${
     formatInteger(generation)
   } (increases with each membership change). Read at ${
-    time(Date.now() + store.offsetMs)
+    time(atMs)
   } from the leading manager and the partitions' leaders.</p>
-    <${Failure} text=${failure} />
+    
     ${
     members.length === 0
       ? html`<${Note} kind="empty">This group has no members.<//>`

@@ -1,199 +1,87 @@
-// This module shows the messages of a partition and searches for messages by key.
+// The message browser shows a range of one partition. Its URL has one of the parameters `from`, `time`
+// and `last`, and the last may come with `before`.
 
-import { html, useEffect, useState } from "../preact.js";
-import { jsonTokens, printable } from "../jobs/job_text.js";
-import { callApi } from "../store.js";
-import { Failure, Note, options } from "../shared/components.js";
-import { bytes, formatInteger, formatTimestamp, linkTo, parseTime } from "../shared/formatters.js";
+import { html, useState } from "../preact.js";
+import { Failure, Note, options, Waiting } from "../shared/components.js";
+import { formatInteger, parseInteger } from "../shared/formatters.js";
 import { useResponse } from "../shared/requests.js";
-import { PlainTable } from "../shared/table.js";
+import { changeQuery, currentQuery } from "../shared/route.js";
+import { parseTime, time } from "../shared/times.js";
+import { MessageTable } from "./message_table.js";
+
+const FOLLOW_INTERVAL_MS = 1_000;
+const NO_RANGE = { from: "", time: "", last: "", before: "" };
+const NEWEST = { last: 50 };
 
 export function Messages({ topic, partition }) {
-  const [range, setRange] = useState("last=50");
-  const [form, setFormat] = useState("text");
-  const [follow, setFollow] = useState(false);
+  const [form, setForm] = useState("text");
+  const [follows, setFollows] = useState(false);
   const [inputError, setInputError] = useState(null);
-  const query = `topic=${encodeURIComponent(topic)}&partition=${partition}&${
-    follow ? "last=50" : range
-  }`;
-  const { answer: response, failure } = useResponse(
-    `/dashboard/messages?${query}`,
-    follow ? 1_000 : null,
-  );
+  const chosen = [...currentQuery()].filter(([name]) => Object.hasOwn(NO_RANGE, name));
+  const range = follows || chosen.length === 0 ? NEWEST : Object.fromEntries(chosen);
+  const path = `/dashboard/messages?${new URLSearchParams({ topic, partition, ...range })}`;
+  const read = useResponse(path, follows ? FOLLOW_INTERVAL_MS : null);
+  const { offset = 0, next = 0, start = 0, end = 0 } = read.answer ?? {};
+  const show = (fields) => {
+    setFollows(false);
+    changeQuery({ ...NO_RANGE, ...fields });
+    read.reload();
+  };
   const submit = (event) => {
     event.preventDefault();
-    const { kind, value } = event.target.elements;
-    const at = kind.value === "time" ? parseTime(value.value) : Number(value.value || 0);
-    const isValid = Number.isFinite(at) && at >= 0;
-    setInputError(
-      isValid ? null : `Not ${kind.value === "time" ? "a time" : "a number"}: ${value.value}`,
-    );
-    if (!isValid) return;
-    setFollow(false);
-    setRange(`${kind.value}=${Math.floor(at)}`);
+    const { kind, value } = Object.fromEntries(new FormData(event.target));
+    const isTime = kind === "time";
+    const at = isTime ? parseTime(value) : parseInteger(value || `${NEWEST[kind] ?? 0}`);
+    setInputError(at >= 0 ? null : `Cannot read ${value}: write ${isTime ? A_TIME : A_NUMBER}`);
+    if (at >= 0) show({ [kind]: at });
   };
-  return html`<section class="card"><h2>Messages of ${topic}/${partition}</h2>
-    <form class="row" onSubmit=${submit}>
-      <label>From <select name="kind"><option value="from">offset</option><option value="time">time</option>
-        <option value="last">last</option></select></label>
-      <label><span class="hidden">Offset, time or number</span>
-        <input name="value" placeholder="0 or 2030-01-31 12:00" /></label>
-      <button>Show</button>
-      <button type="button" disabled=${
-    response === null || response.next >= response.end
-  } onClick=${() => {
-    setFollow(false);
-    setRange(`from=${response.next}`);
-  }}>Next</button>
-      <label><input type="checkbox" checked=${follow} onChange=${(event) =>
-    setFollow(event.target.checked)} /> Follow</label>
-      <label class="push">Values as <select value=${form} onChange=${(event) =>
-    setFormat(event.target.value)}>
-        ${options(["text", "JSON", "hex"])}</select></label>
-    </form>
-    <${Failure} text=${inputError ?? failure} />
-    ${
-    response === null
-      ? failure === null && html`<${Note} kind="loading">Reading messages …<//>`
-      : response.messages.length === 0
-      ? html`<${Note} kind="empty">${
-        response.end === response.start
-          ? "This partition has no messages."
-          : `There are no messages at or after offset ${response.offset}.`
-      }<//>`
-      : html`
-        <${MessageTable} messages=${follow ? response.messages.toReversed() : response.messages}
-          form=${form} />
-        <p
-          class="small soft">Offsets ${formatInteger(response.offset)} to ${formatInteger(
-            response.next - 1,
-          )} of ${formatInteger(response.start)} to ${formatInteger(
-            response.end - 1,
-          )}, read from the partition's leader.</p>
-      `
-  }</section>`;
-}
-
-/**
- * Returns a link from a message in a dead-letter topic to the page of the job that failed. That
- * page shows the job's errors and lets the user retry the job.
- */
-function deadJobLink(headers) {
-  const [group, ...address] = ["group", "topic", "partition", "offset"].map((part) =>
-    headers.findLast(([name]) => name === `trilog-dead-${part}`)?.[1]?.text
-  );
-  if ([group, ...address].includes(undefined)) return null;
-  return html`<a class="small" href=${
-    linkTo("jobs", group, "job", ...address)
-  }>Show or retry this job</a>`;
-}
-
-function MessageTable({ messages, form }) {
-  const header = ([name, content]) =>
-    html`<div class="small soft mono">${printable(name)}: ${formatContent(content, "text")}</div>`;
-  const columns = [
-    ["Offset", ({ offset }) => formatInteger(offset), "number"],
-    ["Time", ({ timeMs }) => formatTimestamp(timeMs), "mono"],
-    ["Key", ({ key }) => formatContent(key, form), "mono"],
-    [
-      "Value",
-      ({ value, headers }) =>
-        html`<pre>${formatContent(value, form)}</pre>${headers.map(header)}${deadJobLink(headers)}`,
-    ],
-  ];
-  return html`<${PlainTable} kind="messages" columns=${columns} rows=${messages} keyOf=${(
-    { offset },
-  ) => offset} isTall />`;
-}
-
-/** The number of matches after which a search pauses. */
-const MAX_MATCHES = 100;
-
-/**
- * Searches for a key, one request at a time, in the partition to which producers send that key. A
- * search request holds the key and, if it continues an earlier search, that search's result.
- */
-function useSearch(topic) {
-  const [searchRequest, setSearchRequest] = useState(null);
-  const [found, setResult] = useState(null);
-  useEffect(() => {
-    if (searchRequest === null) return;
-    let isCancelled = false;
-    const run = async () => {
-      const query = `topic=${encodeURIComponent(topic)}&key=${
-        encodeURIComponent(searchRequest.key)
-      }`;
-      const before = searchRequest.found?.messages.length ?? 0;
-      for (let last = searchRequest.found; !isCancelled;) {
-        const continuation = last === null ? "" : `&partition=${last.partition}&from=${last.next}`;
-        const response = await callApi(`/dashboard/search?${query}${continuation}`);
-        if (isCancelled) return;
-        const messages = [...last?.messages ?? [], ...response.messages];
-        const isRunning = response.next < response.end && messages.length < before + MAX_MATCHES;
-        last = { ...response, messages, isRunning, failure: null };
-        setResult(last);
-        if (!isRunning) return;
-      }
-    };
-    run().catch((error) => isCancelled || setResult({ failure: error.message }));
-    return () => {
-      isCancelled = true;
-    };
-  }, [topic, searchRequest]);
-  const search = (key, earlier = null) => {
-    setResult(earlier && { ...earlier, isRunning: true });
-    setSearchRequest({ key, found: earlier });
-  };
-  return { key: searchRequest?.key ?? null, found, search };
-}
-
-export function Search({ topic }) {
-  const { key, found, search } = useSearch(topic);
-  const submit = (event) => {
-    event.preventDefault();
-    search(event.target.elements.key.value);
-  };
-  const result = () => {
-    if (key === null) return null;
-    if (found === null) return html`<${Note} kind="loading">Searching …<//>`;
-    if (found.failure !== null) return html`<${Note} kind="failed">${found.failure}<//>`;
-    return html`<${SearchResult} ...${found} goOn=${() => search(key, found)} />`;
-  };
-  return html`<section class="card"><h2>Messages with a key</h2>
-    <form class="row" onSubmit=${submit}>
-      <label>Key <input name="key" required autocomplete="off" /></label><button>Find</button>
-    </form>
-    ${result()}
-  </section>`;
-}
-
-function SearchResult({ messages, partition, next, start, end, isRunning, goOn }) {
-  const percent = end > start ? Math.floor(100 * (next - start) / (end - start)) : 100;
-  const scopeText = next < end ? `in ${percent} % of partition` : "in partition";
   return html`
-    <p class="small soft" role="status">${formatInteger(
-      messages.length,
-    )} found ${scopeText} ${partition}, where
-      producers send this key.</p>
-    ${messages.length > 0 && html`<${MessageTable} messages=${messages} form="text" />`}
-    ${!isRunning && next < end &&
-      html`<button type="button" onClick=${goOn}>Continue search</button>`}
+    <section class="card browser">
+      <h2>Messages of ${topic}/${partition}</h2>
+      <form class="row" onSubmit=${submit}>
+        <label>From <select name="kind"><option value="from">offset</option>
+          ${options(["time", "last"])}</select></label>
+        <input name="value" aria-label="Offset, time or number" placeholder="0 or 2030-01-31 12:00" />
+        <button>Show</button>
+        <span class="row" data-repeats>
+          <button type="button" disabled=${offset <= start}
+            onClick=${() => show({ ...NEWEST, before: offset })}>Previous</button>
+          <button type="button" disabled=${next >= end}
+            onClick=${() => show({ from: next })}>Next</button>
+        </span>
+        <label><input type="checkbox" checked=${follows}
+          onChange=${(event) => setFollows(event.target.checked)} /> Follow</label>
+        <label class="push">Values as <select value=${form}
+          onChange=${(event) => setForm(event.target.value)}>
+          ${options(["text", "JSON", "hex"])}</select></label>
+      </form>
+      <${Failure} text=${inputError} />
+      <${Range} topic=${topic} partition=${partition} form=${form} follows=${follows}
+        ...${read} />
+    </section>
   `;
 }
 
-export function formatContent(content, form) {
-  if (content === null) return "–";
-  const { size, text, base64 } = content;
-  const truncationSuffix = (shownBytes) => shownBytes < size ? ` … (${bytes(size)})` : "";
-  if (form === "hex" || text === undefined) {
-    const raw = text === undefined
-      ? Uint8Array.from(atob(base64), (char) => char.charCodeAt(0))
-      : new TextEncoder().encode(text);
-    const hex = Array.from(raw.subarray(0, 512), (byte) => byte.toString(16).padStart(2, "0"));
-    return hex.join(" ") + truncationSuffix(Math.min(raw.length, 512));
-  }
-  // A value that is not JSON or was truncated is shown as text.
-  const tokens = form === "JSON" ? jsonTokens(text) : null;
-  if (tokens !== null) return printable(tokens.map(([, token]) => token).join(""));
-  return printable(text) + truncationSuffix(new TextEncoder().encode(text).length);
+const A_TIME = "a time such as 2030-01-31 12:00";
+const A_NUMBER = "a whole number";
+
+function Range({ topic, partition, form, follows, answer, atMs, failure }) {
+  if (answer === null) return html`<${Waiting} failure=${failure} text="Reading messages …" />`;
+  const { messages, offset, next, start, end } = answer;
+  const offsets = (from, until) => `${formatInteger(from)} to ${formatInteger(until - 1)}`;
+  const all = offsets(start, end);
+  const scope = start === end
+    ? "This partition has no messages"
+    : offset === next
+    ? `No message is there. The partition has the offsets ${all}`
+    : `${messages.length === 0 ? "No message is in the offsets" : "Offsets"} ${
+      offsets(offset, next)
+    } of ${all}`;
+  const text = `${scope}. Read at ${time(atMs)} from the partition's leader.`;
+  if (messages.length === 0) return html`<${Note} kind="empty">${text}<//>`;
+  const rows = messages.map((message) => ({ ...message, topic, partition }));
+  return html`
+    <${MessageTable} messages=${follows ? rows.toReversed() : rows} form=${form} />
+    <p class="small soft">${text}</p>
+  `;
 }

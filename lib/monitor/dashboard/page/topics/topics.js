@@ -3,10 +3,17 @@
 import { html } from "../preact.js";
 import { entriesOf } from "../store.js";
 import { Badge, Note } from "../shared/components.js";
-import { bytes, durationSince, formatInteger, linkTo } from "../shared/formatters.js";
+import {
+  bytes,
+  durationSince,
+  exactDuration,
+  formatInteger,
+  linkTo,
+} from "../shared/formatters.js";
 import { useResponse } from "../shared/requests.js";
 import { ClientCommand } from "../cluster/findings.js";
-import { Messages, Search } from "./messages.js";
+import { KeySearch } from "./key_search.js";
+import { Messages } from "./messages.js";
 import { partitionLabel, Table } from "../shared/table.js";
 
 export function Topics({ segments: [topic, partition] }) {
@@ -16,7 +23,7 @@ export function Topics({ segments: [topic, partition] }) {
   if (rows.length === 0) {
     return html`<${Note} kind="empty">There is no topic ${topic}. <a href="#/topics">All topics</a><//>`;
   }
-  const chosen = partition === undefined ? 0 : Number(partition);
+  const chosen = Number(partition ?? 0);
   return html`
     <section class="card">
       <h2>${topic}</h2>
@@ -24,7 +31,7 @@ export function Topics({ segments: [topic, partition] }) {
       <${PartitionTable} rows=${rows} chosen=${chosen} />
     </section>
     <${TopicGroups} topic=${topic} />
-    <${Search} key=${topic} topic=${topic} />
+    <${KeySearch} key=${topic} topic=${topic} partitionCount=${rows.length} />
     <${Messages} key=${`${topic}/${chosen}`} topic=${topic} partition=${chosen} />
   `;
 }
@@ -85,20 +92,13 @@ function TopicList({ partitions }) {
   `;
 }
 
-const DAY_MS = 86_400_000;
-
 function Retention({ topic }) {
   const path = `/dashboard/topic?topic=${encodeURIComponent(topic)}`;
   const { answer: response } = useResponse(path, 10_000);
   if (response === null) return null;
   const { retentionMs, retentionBytes } = response;
   const limits = [
-    retentionMs > 0 &&
-    `for ${
-      retentionMs % DAY_MS === 0
-        ? `${retentionMs / DAY_MS} days`
-        : `${retentionMs / 3_600_000} hours`
-    }`,
+    retentionMs > 0 && `for ${exactDuration(retentionMs)}`,
     retentionBytes > 0 && `up to ${bytes(retentionBytes)} per partition`,
   ].filter((limit) => limit);
   return html`<p class="small soft">Messages are kept ${
@@ -162,9 +162,9 @@ export function formatLag({ messages, sinceMs, trend }) {
 const GROUP_COLUMNS = [
   {
     title: "Group",
-    value: ({ id }) => id,
-    cell: (id, { state }) =>
-      html`<a href=${linkTo(state === "work" ? "jobs" : "groups", id)}>${id}</a>`,
+    value: ({ label }) => label,
+    cell: (label, { id, state }) =>
+      html`<a href=${linkTo(state === "work" ? "jobs" : "groups", id)}>${label}</a>`,
   },
   { title: "Members", value: ({ members }) => members, cell: formatInteger, number: true },
   {

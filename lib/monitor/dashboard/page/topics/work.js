@@ -1,7 +1,8 @@
 // This module shows a work group: its workers, and the number of jobs in each state by partition.
 
 import { html } from "../preact.js";
-import { Failure, Note, Waiting } from "../shared/components.js";
+import { groupLabel } from "../store.js";
+import { Note, Waiting } from "../shared/components.js";
 import { ago, formatInteger, linkTo } from "../shared/formatters.js";
 import { useResponse } from "../shared/requests.js";
 import { PARTITION_COLUMN, partitionLabel, PlainTable } from "../shared/table.js";
@@ -30,7 +31,7 @@ const WORKER_COLUMNS = [
 export function Work({ name }) {
   return html`
     <section class="card">
-      <div class="row"><h2>${name}</h2>
+      <div class="row"><h2>${groupLabel(name)}</h2>
         <a class="small" href=${linkTo("jobs", name)}>Show its jobs</a></div>
       <${Workers} name=${name} withPartitions />
     </section>
@@ -50,7 +51,7 @@ export function Workers({ name, withPartitions = false }) {
   return html`<p class="small soft">${
     oldestAtMs === null ? "No job is open." : `The oldest open job was sent ${ago(oldestAtMs)}.`
   }</p>
-    <${Failure} text=${failure} />
+    
     ${
     workers.length === 0
       ? html`<${Note} kind="empty">There are no workers.<//>`
