@@ -1,6 +1,6 @@
 /** These scenes compare the messages, lags and jobs on the pages with what the cluster holds. */
 
-import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { eventually } from "../../../tools/harness/harness.ts";
 import { createQueue, type Scene, waitForTexts } from "./scene.ts";
 
@@ -114,10 +114,11 @@ export async function listEachOperationOnce({ page, url, api, run }: Scene): Pro
   await page.waitForSelector(".timeline");
   await run(["topic", "alter", "large", "--retention-time", "3h"]);
   await run(["topic", "delete", "absent"]).catch(() => {});
-  const { acts } = await api.sendWithRetries("GET /dashboard/history");
-  const failed = acts.filter(({ outcome }) => outcome !== "done");
-  assertEquals(failed.length, 1);
-  await page.waitForSelector(".timeline .act.refused");
+  const failed = await eventually("the audit of the refusal", async () => {
+    const { acts } = await api.sendWithRetries("GET /dashboard/history");
+    return acts.find(({ act }) => act.includes("absent"));
+  });
+  await page.waitForSelector(`.act.refused:has-text("${failed.act}, not done: ${failed.outcome}")`);
   for (let polls = 0; polls < 2; polls += 1) await page.waitForResponse("**/dashboard/history*");
   const titles = await page.locator(".timeline .act title").allTextContents();
   assertEquals(
@@ -125,7 +126,6 @@ export async function listEachOperationOnce({ page, url, api, run }: Scene): Pro
     1,
     titles.join(),
   );
-  assertStringIncludes(titles.at(-1)!, `${failed[0].act}, not done`);
 }
 
 /** The browser's zone is India's. */

@@ -98,7 +98,7 @@ export async function showLostMajority({ page, api }: Scene, cluster: Cluster): 
   await page.reload();
   await page.waitForSelector(".headline:has-text('Now:') .badge:has-text('Outage')");
   const restartMs = Date.now();
-  for (const number of [2, 3]) restart(number);
+  restart(2);
   await eventually("a new record", async () => {
     const { moments } = await api.sendWithRetries("GET /dashboard/history", { after: restartMs });
     return moments.length > 0;

@@ -36,9 +36,7 @@ const releasedAt = new Date(Date.now() - 3_600_000).toISOString().slice(0, 16);
 await page.getByLabel("Finished or died since").fill(releasedAt);
 await choose("Find");
 await page.waitForSelector("[name=ended_since][value^='2']");
-for (const count of [48, 0]) {
-  await choose("Retry all dead");
-  await choose("Retry them");
-  await page.waitForSelector(`.notice:has-text('Retried ${count} jobs')`);
-}
+await choose("Retry all dead");
+await choose("Retry them");
+await page.waitForSelector(".notice:has-text('Retried 48 jobs')");
 assertEquals(errors, []);

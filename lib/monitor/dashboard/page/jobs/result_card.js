@@ -2,6 +2,7 @@
 // card adds what the queue's history has: the input, the timeline, all errors and the log.
 
 import { html, useMemo } from "../preact.js";
+import { serverNowMs } from "../store.js";
 import { openDialog } from "../shared/actions.js";
 import { Body, Failure } from "../shared/components.js";
 import { bodyOf, formatInteger, previewOf } from "../shared/formatters.js";
@@ -54,10 +55,17 @@ export function Successor({ job: { group, successor } }) {
   return html`<p class="small successor">The newer job ${link} has replaced it.</p>`;
 }
 
-/** Reads the history of a job once, if `isNeeded`. A finished job does not change. */
-function useJobHistory({ group, address, history = null }, isNeeded) {
-  const read = (previous) => previous ?? optionalHistory(group, { address });
-  const { answer, failure } = useResponse(isNeeded && !history ? address : null, null, { read });
+/** A job's entry follows its result, normally within this time. */
+const ENTRY_DELAY_MS = 60_000;
+const ENTRY_POLL_INTERVAL_MS = 2_000;
+
+/** Reads the history of a job if `isNeeded`, until it has its entry. That does not change. */
+function useJobHistory({ group, address, ended_at: endedAt, history = null }, isNeeded) {
+  const isRecent = serverNowMs() - Date.parse(endedAt) < ENTRY_DELAY_MS;
+  const read = (previous) =>
+    previous && previous.details !== "missing" ? previous : optionalHistory(group, { address });
+  const everyMs = isRecent ? ENTRY_POLL_INTERVAL_MS : null;
+  const { answer, failure } = useResponse(isNeeded && !history ? address : null, everyMs, { read });
   return { history: isNeeded ? history ?? answer : null, failure };
 }
 
