@@ -100,6 +100,52 @@ Deno.test({
       }
     });
 
+    await test.step("the labels of the nodes are legible where the ring has least room", async () => {
+      for (const width of [1280, 390]) {
+        await using page = await open("lesson=old-term&at=60000", { width });
+        await page.setViewportSize({ width, height: 800 });
+        const pixels = await page.evaluate<number>(`[...document.querySelectorAll(".node text")]
+          .filter((text) => text.checkVisibility())
+          .map((text) => parseFloat(getComputedStyle(text).fontSize) * text.getScreenCTM().a)
+          .reduce((least, size) => Math.min(least, size))`);
+        assert(pixels >= 10, `${pixels} px at ${width}`);
+      }
+    });
+
+    await test.step("Message returns while all nodes are down, and says why nothing happens", async () => {
+      const crashes = ["n1", "n2", "n3"].map((node) => `do=100+crash+${node}`).join("&");
+      await using page = await open(`nodes=3&${crashes}&at=1000`);
+      await page.click("button:text-is('Message')");
+      await page.waitForSelector(".trouble:has-text('No node has sent a message')");
+    });
+
+    await test.step("a seed can be typed while the run plays", async () => {
+      await using page = await open("");
+      await page.waitForSelector("button:text-is('Pause')");
+      await page.getByLabel("Seed").selectText();
+      await page.keyboard.type("4711", { delay: 100 });
+      await page.keyboard.press("Enter");
+      await page.waitForURL(/seed=4711/);
+    });
+
+    await test.step("a lesson continues after a reload, and shows no error or outcome of before", async () => {
+      await using page = await open("nodes=99");
+      await page.waitForSelector("p.trouble");
+      await page.locator(".lessons button").first().click();
+      await page.waitForSelector(".ring.picking");
+      assertEquals(await page.locator("p.trouble").count(), 0);
+      await page.selectOption(".transport select", "10");
+      await page.locator(".question button").click();
+      assert((await page.textContent(".verdict.wrong"))!.trim().startsWith("✗ Your answer was"));
+      await page.waitForURL(/at=/);
+      const chapter = await page.textContent(".lesson .source");
+      await page.reload();
+      assertEquals(await page.textContent(".lesson .source"), chapter);
+      await page.click("button:text-is('Copy link')");
+      await page.waitForSelector("button:text-matches('Copied|address bar')");
+      await page.waitForSelector("button:text-is('Copy link')");
+    });
+
     await test.step("it can be read in both themes and in a narrow window", async () => {
       const looks = [
         { colorScheme: "light", width: 1300 },

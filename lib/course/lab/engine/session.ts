@@ -27,6 +27,8 @@ export interface RunResult {
 
 /** The maximum number of events that run before control returns to the caller. */
 const MAX_EVENTS_PER_SLICE = 2_000;
+/** A running node sends something within an election timeout, which is at most two seconds. */
+const MAX_SILENCE_MS = 5_000;
 
 export class Session {
   readonly scheduler = new SteppedScheduler();
@@ -117,10 +119,13 @@ export class Session {
     await this.advance(Infinity, () => this.scheduler.steps > steps);
   }
 
-  /** Advances until a message is sent. */
-  async stepMessage(): Promise<void> {
+  /** Advances until a message is sent, and returns whether one was within {@link MAX_SILENCE_MS}. */
+  async stepMessage(): Promise<boolean> {
     const { messages } = this.observer;
-    while (!await this.advance(Infinity, () => this.observer.messages > messages));
+    const isSent = () => this.observer.messages > messages;
+    const untilMs = this.nowMs + MAX_SILENCE_MS;
+    while (!await this.advance(untilMs, isSent));
+    return isSent();
   }
 
   /** Performs an action now, after all events that are due at the current time. */

@@ -25,6 +25,7 @@ const THEME_KEY = "trilog-theme";
 const INPUT_TAGS = ["INPUT", "SELECT"];
 /** The interval between frames if the user prefers reduced motion, in milliseconds. */
 const REDUCED_MOTION_FRAME_MS = 400;
+const COPY_OUTCOME_MS = 3_000;
 
 interface AppState {
   readonly theme: string;
@@ -54,10 +55,16 @@ export class App extends Component<{ readonly about: () => void }, AppState> {
     const elapsedMs = nowMs - this.lastFrameMs;
     if (!this.reducedMotion || elapsedMs >= REDUCED_MOTION_FRAME_MS) {
       this.lastFrameMs = nowMs;
-      if (this.player.tracks.length > 0) await this.player.frame(elapsedMs);
+      if (this.player.playing) await this.playFrame(elapsedMs);
     }
     browser.requestAnimationFrame(this.frame);
   };
+
+  /** A lesson stops at each chapter, and a reload continues there. */
+  private async playFrame(elapsedMs: number): Promise<void> {
+    await this.player.frame(elapsedMs);
+    if (!this.player.playing && this.player.plan.lesson !== null) this.updateUrl();
+  }
 
   /** Opens the run that the URL describes. */
   private async openHash(): Promise<void> {
@@ -106,7 +113,10 @@ export class App extends Component<{ readonly about: () => void }, AppState> {
 
   private readonly copy = (): void => {
     this.updateUrl();
-    const show = (copyOutcome: string) => this.setState({ copyOutcome });
+    const show = (copyOutcome: string) => {
+      this.setState({ copyOutcome });
+      setTimeout(() => this.setState({ copyOutcome: null }), COPY_OUTCOME_MS);
+    };
     // A page has no clipboard if it is served over plain HTTP from another machine.
     const written = browser.navigator.clipboard?.writeText(browser.location.href) ??
       Promise.reject();

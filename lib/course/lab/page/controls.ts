@@ -53,7 +53,8 @@ export function RunForm(
           html`<option value=${count}>${count}</option>`
         )}
       </select></label>
-      <label>Seed <input type="number" min="0" max="999999999" value=${plan.seed}
+      <label>Seed <input type="number" min="0" max="999999999" key=${plan.seed} defaultValue=${plan
+        .seed}
         onChange=${change("seed", (text) => Math.max(0, Math.floor(Number(text))))} /></label>
       <label>Mistake <select value=${plan.mistake ?? ""}
         onChange=${change("mistake", (text) => text || null)}>

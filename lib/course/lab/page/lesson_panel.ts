@@ -75,8 +75,10 @@ function verdict({ chapters }: Lesson, { track: { session }, predictions }: Play
   const isCorrect = prediction === correct;
   return html`
     <p class=${`verdict ${isCorrect ? "right" : "wrong"}`} role="status">
-      <strong>${isCorrect ? "✓" : "✗"} ${correct}.</strong> ${question.because}
-      ${isCorrect ? null : ` Your answer was: ${prediction}.`}
+      ${isCorrect
+        ? "✓ "
+        : `✗ Your answer was: ${prediction}. The right answer is: `}<strong>${correct}.</strong> ${question
+        .because}
     </p>
   `;
 }

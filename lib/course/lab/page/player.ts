@@ -117,6 +117,7 @@ export class Player {
       // The state is reset only after the previous operation has finished, because that operation
       // belongs to the previous run and may still change the state.
       this.selection = null;
+      this.message = "";
       this.predictions.clear();
       this.reachedMs = 0;
       this.group = 0;
@@ -150,10 +151,13 @@ export class Player {
   async stepMessage(): Promise<void> {
     this.playing = false;
     await this.exclusively(async () => {
-      await this.track.session.stepMessage();
+      const { session } = this.track;
+      const isSent = await session.stepMessage();
       await this.advanceAll(this.nowMs);
-      const { newest } = this.track.session.observer;
-      if (newest !== null) this.selection = selectionOf(newest);
+      const isSilent = !isSent && session.ending === null;
+      this.message = isSilent ? "No node has sent a message. Restart or resume one." : "";
+      const { newest } = session.observer;
+      if (isSent && newest !== null) this.selection = selectionOf(newest);
     });
   }
 
