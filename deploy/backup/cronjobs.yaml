@@ -1,6 +1,7 @@
 # Backups of the servers of statefulset.yaml, in their namespace (see docs/operations/backup-and-restore.md#back-up-regularly):
 #   kubectl create secret generic trilog-backup --from-env-file=restic.env
 #   kubectl apply -f deploy/backup/cronjobs.yaml
+# With -g, tini passes a request to stop on to restic, which then removes its lock.
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -27,13 +28,7 @@ spec:
             - name: backup
               image: trilog-backup
               imagePullPolicy: IfNotPresent
-              # trilog refuses the mounted token, because the pod's group can read it.
-              command:
-                - tini
-                - --
-                - sh
-                - -c
-                - install -m 600 /etc/trilog/token "$TRILOG_TOKEN_FILE" && exec trilog-backup store
+              command: [tini, -g, --, trilog-backup, store]
               envFrom:
                 - secretRef:
                     name: trilog-backup
@@ -41,7 +36,7 @@ spec:
                 - name: TRILOG_BOOTSTRAP
                   value: trilog-0.trilog:9001,trilog-1.trilog:9001,trilog-2.trilog:9001
                 - name: TRILOG_TOKEN_FILE
-                  value: /var/tmp/token
+                  value: /etc/trilog/token
                 - name: RESTIC_CACHE_DIR
                   value: /var/tmp/restic
                 - name: TMPDIR
@@ -63,6 +58,7 @@ spec:
             - name: secret
               secret:
                 secretName: trilog
+                defaultMode: 0440
 ---
 apiVersion: batch/v1
 kind: CronJob
@@ -90,7 +86,7 @@ spec:
             - name: backup
               image: trilog-backup
               imagePullPolicy: IfNotPresent
-              command: [tini, --, trilog-backup, check]
+              command: [tini, -g, --, trilog-backup, check]
               envFrom:
                 - secretRef:
                     name: trilog-backup

@@ -4,7 +4,7 @@ import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { dirname, join } from "@std/path";
 import { execute } from "../../../tools/harness/programs.ts";
 import { temporaryFile } from "../../support/surroundings.ts";
-import { skipOnWindows } from "../../../tools/harness/skipping.ts";
+import { skipOnWindows, skipUnlessLinux } from "../../../tools/harness/skipping.ts";
 
 const SCRIPT = join(import.meta.dirname!, "../../../deploy/backup/trilog-backup");
 
@@ -89,6 +89,31 @@ Deno.test("a request to stop ends the rest, and keeps the status of the backup",
   for (const backupStatus of [0, 1]) {
     const { success } = await runWithStandIns("store-and-rest", { backupStatus, isStopped: true });
     assertEquals(success, backupStatus === 0);
+  }
+});
+
+Deno.test("a request to stop waits until restic has removed its lock", {
+  ignore: skipUnlessLinux(),
+}, async () => {
+  const folder = dirname(temporaryFile("restic"));
+  const programs = {
+    trilog: "exit 0",
+    // Like tini with -g, it signals the process group of the script, which setsid has created.
+    restic: `case "$*" in
+      version) echo restic 0.18.0 compiled with go;;
+      *" $STOPPED "*) trap 'sleep 0.2; echo unlocked >> "$EVENTS"; exit 1' TERM; kill -TERM 0;;
+      esac`,
+  };
+  for (const [name, body] of Object.entries(programs)) {
+    Deno.writeTextFileSync(join(folder, name), `#!/bin/sh\n${body}\n`, { mode: 0o755 });
+  }
+  const cases = [["store", "backup"], ["check", "dump"], ["check", "check"], ["forget", "forget"]];
+  for (const [task, STOPPED] of cases) {
+    const EVENTS = join(folder, `${STOPPED}.events`);
+    const env = { PATH: `${folder}:${Deno.env.get("PATH")}`, STOPPED, EVENTS };
+    const line = 'setsid -w sh "$0" "$1"; echo ended >> "$EVENTS"';
+    await execute(["sh", "-c", line, SCRIPT, task], { env });
+    assertEquals(Deno.readTextFileSync(EVENTS), "unlocked\nended\n", STOPPED);
   }
 });
 

@@ -25,8 +25,7 @@ export function cronJobCommand(task: string, secret: string, scratch: string): D
   const job = read("cronjobs.yaml").split("\n---\n")
     .find((text) => text.includes(`name: trilog-backup-${task}\n`))!
     .replaceAll("/var/tmp", scratch).replaceAll("/etc/trilog", secret);
-  const [, inline, lines] = /command:(?: \[(.*)\]|((?:\n +- .*)+))/.exec(job)!;
-  const words = inline?.split(", ") ?? lines.split(/\n +- /).slice(1);
+  const words = /command: \[(.*)\]/.exec(job)![1].split(", ");
   const variables = [...job.matchAll(/- name: (\w+)\n +value: (.*)/g)];
   return { words, env: Object.fromEntries(variables.map(([, name, value]) => [name, value])) };
 }
