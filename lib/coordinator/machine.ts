@@ -46,7 +46,7 @@ import { catchRefusal } from "../partition/commands.ts";
 import { type CommandOf, type CoordinatorCommand, decodeCommand } from "./commands.ts";
 import { holdOffsetsResponse, PendingOffsets } from "./transactions/pending_offsets.ts";
 import { MembershipState } from "./consumer_groups/membership_state.ts";
-import { isInSameTopic, OffsetStore } from "./consumer_groups/offset_store.ts";
+import { OffsetStore, topicPrefixOf } from "./consumer_groups/offset_store.ts";
 import {
   type ScheduleCommand,
   scheduleResponse,
@@ -92,6 +92,8 @@ export class GroupMachine implements StateMachine {
   pendingOffsets = new PendingOffsets();
   schedules: ScheduleTable;
   failures: FailureLog;
+  /** The numbers of the share partitions, by the prefix that the Raft group ids of their topic have. */
+  private readonly sharePartitionsByTopic = new Map<string, Set<number>>();
   results = new ResultTable();
   records = new RecordTable();
   outbox: CoordinatorOutbox;
@@ -193,10 +195,7 @@ export class GroupMachine implements StateMachine {
    */
   readersOf(raftGroupId: string): PartitionReaders {
     const { groups, consumers } = this.storedOffsets.readersOfTopic(raftGroupId);
-    const isOfTopic = isInSameTopic(raftGroupId);
-    const work = this.list().filter(({ sharePartitions }) =>
-      [...sharePartitions.keys()].some(isOfTopic)
-    );
+    const work = this.groupsOfTopic(raftGroupId);
     const existing = this.storedOffsets.get(raftGroupId);
     const subscribedGroups = this.members.consumersOf(raftGroupId);
     const committed = (group: string) => existing?.groups.committed(group, 0) ?? 0;
@@ -208,6 +207,13 @@ export class GroupMachine implements StateMachine {
     ];
     const uncopied = work.flatMap((group) => this.uncopiedOffsets(group, raftGroupId));
     return { offsets, tables: tables.filter((table) => table !== undefined), uncopied };
+  }
+
+  /** Returns the work groups that read any partition of a partition's topic, sorted by name. */
+  groupsOfTopic(raftGroupId: string): WorkGroup[] {
+    const ofTopic = this.sharePartitionsByTopic.get(topicPrefixOf(raftGroupId))?.values() ?? [];
+    const names = new Set(Array.from(ofTopic, (number) => this.sharePartitions.get(number)!.group));
+    return [...names].sort().map((name) => this.groups.get(name)!);
   }
 
   private uncopiedOffsets(group: WorkGroup, raftGroupId: string): number[] {
@@ -325,6 +331,7 @@ export class GroupMachine implements StateMachine {
     this.onMembersChanged();
     this.groups = new Map();
     this.sharePartitions = new Map();
+    this.sharePartitionsByTopic.clear();
     this.nextSharePartitionNumber = nextSharePartitionNumber;
     for (const { sharePartitions, ...group } of groups) {
       this.groups.set(group.name, { ...group, sharePartitions: new Map() });
@@ -736,6 +743,10 @@ export class GroupMachine implements StateMachine {
   private addSharePartition(sharePartition: SharePartition): void {
     sharePartition.table.maxSpans = this.limits.tableSpans;
     this.sharePartitions.set(sharePartition.number, sharePartition);
+    this.sharePartitionsByTopic
+      .getOrInsertComputed(topicPrefixOf(sharePartition.raftGroupId), () => new Set()).add(
+        sharePartition.number,
+      );
     (this.groups.get(sharePartition.group)!.sharePartitions as Map<string, SharePartition>).set(
       sharePartition.raftGroupId,
       sharePartition,
@@ -749,6 +760,9 @@ export class GroupMachine implements StateMachine {
     this.results.of(group)?.forget(number);
     this.moves.forget(number);
     this.sharePartitions.delete(number);
+    const ofTopic = this.sharePartitionsByTopic.get(topicPrefixOf(raftGroupId))!;
+    ofTopic.delete(number);
+    if (ofTopic.size === 0) this.sharePartitionsByTopic.delete(topicPrefixOf(raftGroupId));
     (this.groups.get(group)!.sharePartitions as Map<string, SharePartition>).delete(raftGroupId);
   }
 }

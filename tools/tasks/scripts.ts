@@ -164,6 +164,11 @@ export const BENCHMARKS: Scripts = {
       "compare a creation, a scrape, a backup and a restart with 100 and 1,000 queues, " +
       "beside an earlier build ([FOLDER])",
   },
+  "queue-costs": {
+    script: "tools/bench/queue_costs.ts",
+    needsBinary: true,
+    description: "compare the CPU time of jobs, a backup and a restore with 50 and 500 queues",
+  },
   "small-machine": {
     script: "tools/bench/small_machine.ts",
     needsBinary: true,

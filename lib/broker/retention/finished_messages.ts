@@ -25,7 +25,21 @@ import { binarySearch } from "../../base/collections/binary_search.ts";
  */
 const RETAINED_BYTES = 32 * 1024 * 1024;
 
+/** After an answer has stayed the same, the next request waits for this share of that time. */
+const PAUSE_SHARE = 1 / 4;
+const MAX_PAUSE_MS = 60_000;
+
+/** The coordinators' last answer about a partition that ended at `endOffset`. */
+interface LastAnswer {
+  readonly finished: number | null;
+  readonly endOffset: number;
+  /** The monotonic times at which this answer was first given, and at which it is asked for again. */
+  readonly sinceMs: number;
+  readonly dueAtMs: number;
+}
+
 export class FinishedMessages {
+  private readonly lastAnswers = new WeakMap<ServedPartition, LastAnswer>();
   private readonly deletions: BackgroundTasks;
   /**
    * The runs of `OpenJobCompaction`, which are called rounds. A round may have to wait for the
@@ -36,7 +50,7 @@ export class FinishedMessages {
 
   constructor(
     private readonly finishedOffsets: Pick<FinishedOffsets, "finishedIn"> & FinishedRangeSource,
-    clock: Clock,
+    private readonly clock: Clock,
     private readonly logger: Logger,
   ) {
     this.deletions = new BackgroundTasks(logger, "cannot delete finished messages");
@@ -57,13 +71,33 @@ export class FinishedMessages {
     // The trim that is in flight may be waiting for the space that it would free.
     if (replica.diskFull) dropBefore(replica, partition.finishedIndex);
     if (!replica.isLeader || isTable || trimCandidates(partition).length === 0) return;
-    this.deletions.start(() => this.drop(partition), partition);
+    if (this.isDue(partition)) this.deletions.start(() => this.drop(partition), partition);
+  }
+
+  /** Each request goes to all coordinators, so thousands of idle backlogs would keep them busy. */
+  private isDue(partition: ServedPartition): boolean {
+    const last = this.lastAnswers.get(partition);
+    return last === undefined || last.endOffset !== partition.machine.endOffset ||
+      this.clock.monotonicMs() >= last.dueAtMs || partition.space.isShort();
+  }
+
+  private recordAnswer(partition: ServedPartition, finished: number | null): void {
+    const [last, nowMs] = [this.lastAnswers.get(partition), this.clock.monotonicMs()];
+    const { endOffset } = partition.machine;
+    const sinceMs = last?.finished === finished && last.endOffset === endOffset
+      ? last.sinceMs
+      : nowMs;
+    const dueAtMs = nowMs + Math.min(MAX_PAUSE_MS, PAUSE_SHARE * (nowMs - sinceMs));
+    this.lastAnswers.set(partition, { finished, endOffset, sinceMs, dueAtMs });
   }
 
   private async drop(partition: ServedPartition): Promise<void> {
     const { replica } = partition;
     const finished = await this.finishedOffsets.finishedIn(partition);
-    if (finished === null || isPinned(partition) || this.compaction.current === partition) return;
+    // An answer that cannot be used begins no pause, or backups every minute could meet each request.
+    if (isPinned(partition) || this.compaction.current === partition) return;
+    this.recordAnswer(partition, finished);
+    if (finished === null) return;
     const deletion = partition.machine.compactedBatches.isEmpty
       ? segmentDeletion(partition, finished)
       : compactedDeletion(partition, finished);
