@@ -24,6 +24,8 @@ const ERROR_SUBCODES = [
   "late_signal",
   /** The job's wait for a signal has timed out, and the job may still wait for it again. */
   "undecided_signal",
+  /** The cluster is new, and waits for a restore or for `trilog cluster open`. */
+  "cluster_closed",
 ] as const;
 
 export type ErrorSubcode = typeof ERROR_SUBCODES[number];

@@ -10,7 +10,7 @@ import {
   encodeCommand,
   type PartitionCommand,
 } from "../partition/commands.ts";
-import type { CompactionSettings, LostRange } from "../protocol/mod.ts";
+import type { CompactionSettings, Gaps, LostRange } from "../protocol/mod.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { TrilogError } from "../base/errors.ts";
 import { KeyedMutex } from "../base/async/keyed_mutex.ts";
@@ -179,6 +179,10 @@ export class ServedPartition extends ServedReplica {
    */
   get lostRanges(): readonly LostRange[] {
     return this.machine.missingOffsets.filter(({ from }) => from > 0 || this.epoch > 1);
+  }
+
+  get gaps(): Gaps {
+    return { ranges: this.lostRanges, restoredTo: this.machine.backups.restoredTo };
   }
 
   /** Throws `unavailable` before the first offset is set, and while a restore writes to the topic. */

@@ -77,9 +77,11 @@ export function serveRestores(context: GatedContext): void {
       gate.cluster(request, call);
     }
     requireRestore(request.restoreId, call);
-    // The administrator of some topics must not move the offsets of everyone's later queues.
-    const offsetRange = gate.allows(call, "admin", CLUSTER) ? request.offsetRange : 0;
-    return await leadership.run(openRestore, { ...request, offsetRange }, "", call);
+    // The administrator of some topics must not move everyone's later queues, or attract clients.
+    const limited = gate.allows(call, "admin", CLUSTER)
+      ? {}
+      : { offsetRange: 0, restoredFrom: null };
+    return await leadership.run(openRestore, { ...request, ...limited }, "", call);
   });
   serveChange(
     protocol.endRestoreMethod,

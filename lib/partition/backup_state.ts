@@ -12,6 +12,7 @@ import * as t from "../base/encoding/codec.ts";
 import { mixOf } from "../base/encoding/mix.ts";
 import type { Packable } from "../base/encoding/msgpack.ts";
 import type { CommandOf } from "./commands.ts";
+import type { RememberedId } from "./id_table.ts";
 import { RESTORED_AGES_LEVEL } from "../base/stored_levels.ts";
 import { storedLogTime } from "../base/time/time_kinds.ts";
 import { type AgeBound, ageBounds, areValidAges } from "../base/time/message_ages.ts";
@@ -19,6 +20,9 @@ import { refusal } from "../base/refusals/refusal.ts";
 
 /** The maximum number of backups that can pin one partition at a time. */
 const MAX_PINS = 64;
+
+/** Bounds the memory of a partition whose backups overlap without end. */
+const MAX_MOVED_IDS = 100_000;
 
 const restoredAges = t.record({
   bounds: ageBounds,
@@ -42,6 +46,8 @@ export function requireValidAges(bounds: readonly AgeBound[], endOffset: number)
 export class BackupState {
   /** The log append time at which each pin expires, by backup id. */
   private readonly pins = new Map<string, number>();
+  /** The ids that later jobs have taken during the pins. Snapshots omit them, and no result uses them. */
+  private movedIds: { readonly id: RememberedId; readonly toOffset: number }[] = [];
   /** The end offset after the last write of a restore, or 0 if there was none. */
   restoredTo = 0;
   /** The offset below which restored batches may contain offsets without a message. */
@@ -65,7 +71,24 @@ export class BackupState {
   }
 
   expirePins(timeMs: number): void {
-    for (const [backupId, untilMs] of this.pins) if (untilMs < timeMs) this.pins.delete(backupId);
+    for (const [backupId, untilMs] of this.pins) if (untilMs < timeMs) this.release(backupId);
+  }
+
+  private release(backupId: string): void {
+    this.pins.delete(backupId);
+    if (!this.isPinned) this.movedIds = [];
+  }
+
+  /** Notes that the job at `toOffset` has taken an id, which a backup with an earlier cut still needs. */
+  noteMove(id: RememberedId, toOffset: number): void {
+    if (this.isPinned && this.movedIds.length < MAX_MOVED_IDS) this.movedIds.push({ id, toOffset });
+  }
+
+  /** Returns the ids of the offsets in [from, cut) that jobs beyond the cut have taken. */
+  idsMovedBeyond(from: number, cut: number): RememberedId[] {
+    return this.movedIds
+      .filter(({ id, toOffset }) => from <= id.offset && id.offset < cut && cut <= toOffset)
+      .map(({ id }) => id);
   }
 
   postponePins(stepMs: number): void {
@@ -74,7 +97,7 @@ export class BackupState {
 
   /** Sets, renews or releases a pin. Throws `overloaded` if the partition has too many pins. */
   pin({ backupId, pinMs, isRenewal }: CommandOf<"pin">, timeMs: number): void {
-    if (pinMs === 0) return void this.pins.delete(backupId);
+    if (pinMs === 0) return this.release(backupId);
     if (!this.pins.has(backupId)) {
       if (isRenewal) return;
       this.expirePins(timeMs);

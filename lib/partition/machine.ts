@@ -665,6 +665,7 @@ export class PartitionMachine implements StateMachine {
     this.ids.requireCapacity(idHash, timeMs);
     const result = this.append(batch, context);
     const expiresAtMs = idExpiryOf(timeMs, dueAtMs, uniqueForMs, command.isHeld);
+    if (existing !== null) this.backups.noteMove(existing, result.baseOffset);
     this.ids.remember(idHash, result.baseOffset, expiresAtMs, timeMs);
     return result;
   }

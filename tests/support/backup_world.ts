@@ -247,6 +247,11 @@ export class World {
     return world;
   }
 
+  /** Returns the offset at which a partition that ended at `offset` continues after the latest restore. */
+  jumped(offset: number): number {
+    return protocol.movedToRange(offset, this.cluster.deployment.metadata!.offsetRange);
+  }
+
   /** Returns the running broker that leads a partition, and its replica of the partition. */
   leaderOf(topic: string, partition = 0) {
     for (const machine of this.cluster.deployment.brokers) {

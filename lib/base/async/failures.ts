@@ -81,6 +81,11 @@ export class ServerFailures {
     return this.lastRefusal?.subcode === "missing_quorum";
   }
 
+  /** The refusal of a closed cluster, which explains more than the silence of other servers. */
+  get closedClusterError(): TrilogError | undefined {
+    return this.byAddress.values().find(({ error }) => error.subcode === "cluster_closed")?.error;
+  }
+
   private get lastRefusal(): TrilogError | undefined {
     return [...this.byAddress.values()].findLast(({ error }) => error.answered)?.error;
   }

@@ -56,7 +56,7 @@ export async function storedOffsets(
 export const lostOffsets: PartitionHandler<typeof lostOffsetsMethod> = async (partition) => {
   partition.requireLeader("list lost offsets of");
   await partition.replica.readBarrier();
-  return { ranges: partition.lostRanges };
+  return partition.gaps;
 };
 
 export const lastCompaction: PartitionHandler<typeof compactedMethod> = async (partition) => {

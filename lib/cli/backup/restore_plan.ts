@@ -135,7 +135,7 @@ export function checkSummary(summary: BackupSummary, sizes = RESTORE_LIMITS): Ch
   return { ...summary, messages, warnings: [...warnings] };
 }
 
-/** The queues continue in `offsetRange`, or at their ends if that is 0. */
+/** The topics continue in `offsetRange`, or at their ends if that is 0. */
 export function* planRestore(
   summary: BackupSummary,
   sizes: RestoreLimits,
@@ -209,16 +209,17 @@ function* openingSteps(
   offsetRange: number,
 ): Generator<Step, void, undefined> {
   const restoreId = restoreIdOf(summary.cluster, summary);
-  const { users, topics } = summary;
+  const { users, topics, origins } = summary;
   for (let at = 0; at < users.length; at += sizes.pageUsers) {
     yield { kind: "users", request: { restoreId, users: users.slice(at, at + sizes.pageUsers) } };
   }
-  const { routineEveryMs: everyMs, takenAtMs, clusterId } = summary.cluster;
+  const { routineEveryMs: everyMs, takenAtMs, clusterId, withData } = summary.cluster;
   const routine = isSuccessor(summary) && everyMs ? { everyMs, takenAtMs, clusterId } : null;
-  yield {
-    kind: "open",
-    request: { restoreId, topics: topics.length, users: users.length, routine, offsetRange },
-  };
+  // Without a routine, a file of 0.10.0 or earlier lacks the origins that clients need to follow.
+  const hasOrigins = withData && origins.length === topics.length;
+  const restoredFrom = isSuccessor(summary) && hasOrigins ? clusterId : null;
+  const counts = { topics: topics.length, users: users.length };
+  yield { kind: "open", request: { restoreId, ...counts, routine, offsetRange, restoredFrom } };
 }
 
 export function topicRequestOf(

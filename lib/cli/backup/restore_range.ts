@@ -1,6 +1,6 @@
 /**
- * This module chooses the range of offsets in which the queues of a restore continue, so that no new
- * job gets the address of a lost one.
+ * The topics of a restore continue in a new range of offsets, so that no new message or job gets the
+ * offset of a lost one.
  */
 
 import { createHash } from "node:crypto";
@@ -19,15 +19,13 @@ export interface TargetCluster {
   readonly offsetRange: number;
 }
 
-/** Other streams keep continuous offsets, because consumers would report a loss in an exact copy. */
+/** A rehearsal replaces no cluster, so its streams keep continuous offsets. */
 export function jumpingTopicsOf(
-  { topics, cluster, groups, only }: BackupSummary,
-): BackedUpTopic[] {
+  { topics, groups, isRehearsal }: BackupSummary,
+): readonly BackedUpTopic[] {
+  if (!isRehearsal) return topics;
   const jobTopics = new Set([...groups.values()].flatMap((group) => [...group.topics]));
-  return topics.filter(({ topic, options }) =>
-    isUntilDone(options ?? []) || only?.includes(topic) ||
-    (cluster.routineEveryMs !== null && jobTopics.has(topic))
-  );
+  return topics.filter(({ topic, options }) => isUntilDone(options ?? []) || jobTopics.has(topic));
 }
 
 function highestRangeOf(summary: BackupSummary): number {

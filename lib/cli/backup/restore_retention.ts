@@ -5,6 +5,9 @@ import { isUntilDone } from "../../protocol/mod.ts";
 import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 import type { BackupSummary } from "./restore_summary.ts";
 
+/** Every queue has a history with a retention time, so there may be hundreds. */
+const NAMED_TOPICS = 5;
+
 export function retentionWarnings(summary: BackupSummary): string[] {
   const { topics, groups, offsets, partitionsWithAges, keepsAges } = summary;
   const jobTopics = new Set([...groups.values()].flatMap((group) => [...group.topics]));
@@ -18,7 +21,9 @@ export function retentionWarnings(summary: BackupSummary): string[] {
     else if (!filled.every((one) => partitionsWithAges.has(one))) add("the backup lacks the ages");
     else if (!keepsAges) add("--keep-ages is not given");
   }
-  return [...byReason].map(([reason, names]) =>
-    `the retention time of ${listed(names)} starts again, because ${reason}`
-  );
+  return [...byReason].map(([reason, names]) => {
+    const others = names.length - NAMED_TOPICS;
+    const shown = others > 1 ? [...names.slice(0, NAMED_TOPICS), `${others} other topics`] : names;
+    return `the retention time of ${listed(shown)} starts again, because ${reason}`;
+  });
 }

@@ -3,11 +3,12 @@
  * consumer group or by reading partitions directly.
  */
 
+import { reportedLosses } from "../../protocol/mod.ts";
 import { isCausedByClosedClient, TrilogError } from "../../base/errors.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import type { Client } from "../../client/client.ts";
 import type { ConsumerOptions } from "../../client/consumer/consumer_options.ts";
-import { type LogPosition, lossesFrom } from "../../client/consumer/group_offsets.ts";
+import { gapsOf, type LogPosition } from "../../client/consumer/group_offsets.ts";
 import type { MessageBatch } from "../../client/consumer/message.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import { followFlag, queueFlags } from "../../terminal/common_flags.ts";
@@ -131,7 +132,8 @@ export function consumeTopic(
         printer,
         signal,
         onLoss,
-        lostRanges: (partition: number) => lossesFrom(client, topic, partition, 0),
+        lostRanges: async (partition: number) =>
+          reportedLosses(await gapsOf(client, topic, partition), 0),
         onLookupFailure: lookupWarning(progress, json),
       };
       if (last !== undefined) await consumeLast(client, last, { ...consumption, ...added });

@@ -293,7 +293,8 @@ function skipServerError(address: string, error: TrilogError, reason: string): T
 
 /** Returns an error that lists the unreachable managers. */
 function unreachableError(failures: ServerFailures, last: TrilogError): TrilogError {
-  const { unresponsive, unresponsiveCount, lastResponse } = failures;
+  const { unresponsive, unresponsiveCount, lastResponse, closedClusterError } = failures;
+  if (closedClusterError !== undefined) return closedClusterError;
   if (unresponsive === null && last.answered) return last;
   const verb = unresponsiveCount === 1 ? "does" : "do";
   const state = lastResponse === null

@@ -1,6 +1,6 @@
 /**
  * This module decides whether a client may continue with the cluster that has replaced its own. That
- * is the case only if the new cluster was restored from a routine backup of the old one.
+ * is the case only if the new cluster was restored from a backup of the old one.
  */
 
 import { type Clock, yieldToEventLoop } from "../../base/time/clock.ts";

@@ -3,6 +3,7 @@
  * processes the current ones. Leader changes and lost connections only cause a delay.
  */
 
+import { endOfGapAt, isRestoreJump } from "../../protocol/topics/epoch_offsets.ts";
 import { unlessAborted } from "../../base/async/abort.ts";
 import { awaitedLater } from "../../base/async/awaited_later.ts";
 import { type ErrorCode, toTrilogError } from "../../base/errors.ts";
@@ -13,7 +14,7 @@ import { warnOfLoss } from "./losses.ts";
 import { type Message, messageOf } from "./message.ts";
 import { choiceOption, integerOption } from "../options.ts";
 import type { FetchResponse } from "../../protocol/mod.ts";
-import { PartitionReads } from "./partition_reads.ts";
+import { mayHaveJumped, PartitionReads } from "./partition_reads.ts";
 
 /** The options of a partition reader. Only `from` is required. */
 export interface ReaderOptions {
@@ -129,6 +130,9 @@ export class PartitionReader implements AsyncIterable<Message> {
     this.offsetInHand = null;
     const requestedOffset = this.position;
     const response = await this.responseAt(requestedOffset);
+    const restoredTo = mayHaveJumped(response, requestedOffset)
+      ? (await this.partitionReads(0).gaps()).restoredTo
+      : 0;
     const { startOffset, endOffset } = response;
     const records: BatchRecord[] = [];
     const fetched = { records, partition: this.partition, startOffset, endOffset };
@@ -138,7 +142,7 @@ export class PartitionReader implements AsyncIterable<Message> {
       const { baseOffset, offsets } = readBatchHeader(batch);
       // Offsets that compaction removed still belong to a batch, so a gap between batches means
       // loss.
-      if (baseOffset > this.position) this.reportLoss(this.position, baseOffset);
+      if (baseOffset > this.position) this.reportLoss(this.position, baseOffset, restoredTo);
       for (const record of recordsOf(batch)) {
         if (record.offset >= requestedOffset) records.push(record);
       }
@@ -149,7 +153,7 @@ export class PartitionReader implements AsyncIterable<Message> {
     if (
       response.batches.length === 0 && startOffset <= requestedOffset && requestedOffset < endOffset
     ) {
-      this.reportLoss(requestedOffset, endOffset);
+      this.reportLoss(requestedOffset, endOffset, restoredTo);
       this.position = endOffset;
     }
     if (this.position < endOffset) {
@@ -191,17 +195,18 @@ export class PartitionReader implements AsyncIterable<Message> {
    * refuses its offsets like those that retention has deleted.
    */
   private async passLostRange(offset: number): Promise<boolean> {
-    const ranges = await this.partitionReads(0).lostRanges();
-    const lost = ranges.find(({ from, to }) => from <= offset && offset < to);
-    if (lost === undefined) return false;
+    const gaps = await this.partitionReads(0).gaps();
+    const end = endOfGapAt(gaps, offset);
+    if (end === null) return false;
     // A seek during the requests takes precedence.
     if (this.position !== offset) return true;
-    this.reportLoss(offset, lost.to);
-    this.position = lost.to;
+    this.reportLoss(offset, end, gaps.restoredTo);
+    this.position = end;
     return true;
   }
 
-  private reportLoss(from: number, to: number): void {
+  private reportLoss(from: number, to: number, restoredTo: number): void {
+    if (isRestoreJump({ from, to }, restoredTo)) return;
     const { topic, partition, options: { onLoss } } = this;
     if (onLoss) onLoss(from, to);
     else warnOfLoss(this.client, { topic, partition, from, to });

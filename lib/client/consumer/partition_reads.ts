@@ -9,12 +9,20 @@ import { type BatchRecord, recordsOf } from "../../protocol/batch/batch_reader.t
 import {
   fetchMethod,
   type FetchResponse,
+  type Gaps,
   type Isolation,
   listOffsetsMethod,
   lostOffsetsMethod,
-  type LostRange,
+  rangeOf,
 } from "../../protocol/mod.ts";
 import type { PartitionRequests, RequestOptions } from "../connection/access.ts";
+
+/** Returns whether a response leads from `offset` into another range of offsets. */
+export function mayHaveJumped({ batches, endOffset }: FetchResponse, offset: number): boolean {
+  if (rangeOf(endOffset) <= rangeOf(offset)) return false;
+  const last = batches.at(-1);
+  return last === undefined || rangeOf(readBatchHeader(last).baseOffset) > rangeOf(offset);
+}
 
 export class PartitionReads {
   /** `requestOptions` is called for each request and returns its options. */
@@ -55,19 +63,15 @@ export class PartitionReads {
     return (await response).offset;
   }
 
-  /**
-   * Returns the ranges that were lost in unclean recoveries, in ascending order. The list is empty
-   * if the caller may not ask.
-   */
-  async lostRanges(): Promise<readonly LostRange[]> {
+  /** Returns the offsets that recoveries and restores have skipped, or none if the caller may not ask. */
+  async gaps(): Promise<Gaps> {
     const { client, partitionRef: { topic, partition }, requestOptions } = this;
     try {
       const options = requestOptions();
-      return (await client.partitionRequest(topic, partition, lostOffsetsMethod, {}, options))
-        .ranges;
+      return await client.partitionRequest(topic, partition, lostOffsetsMethod, {}, options);
     } catch (thrown) {
       if (toTrilogError(thrown).code !== "not_authorized") throw thrown;
-      return [];
+      return { ranges: [], restoredTo: 0 };
     }
   }
 }

@@ -9,6 +9,7 @@ import { COPY_JUMP_LEVEL } from "../../base/stored_levels.ts";
 import { laterRange, movedToRange, rangeOf } from "../../protocol/topics/epoch_offsets.ts";
 import { change } from "./command.ts";
 import { skipVersions } from "./recovery_skip.ts";
+import { skipRegistrations } from "./registrations.ts";
 import { counterNames, kindOf, type MetadataState, type Partition, type Topic } from "./state.ts";
 import { isValuePartition } from "../../protocol/jobs/value_partitions.ts";
 
@@ -29,6 +30,7 @@ export const jumpAfterCopy = change({
     state.counters.set("topic", state.counters.get("topic")! + Math.floor(context.timeMs));
     const fraction = draw % JUMP_DRAWS / JUMP_DRAWS;
     state.offsetRange = laterRange(highestRangeOf(state), RANGE_CHOICES, fraction);
+    skipRegistrations(state, context);
     for (const topic of state.sortedTopics()) jumpTopic(state, topic);
   },
 });

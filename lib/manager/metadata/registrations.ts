@@ -6,6 +6,7 @@
 
 import * as t from "../../base/encoding/codec.ts";
 import { TrilogError } from "../../base/errors.ts";
+import { type HasFeatureLevel, levelOf, SKIPPED_REGISTRATIONS_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import type { RegistrationResponse } from "../../protocol/registrations/manager_methods.ts";
 import { command } from "./command.ts";
@@ -77,6 +78,18 @@ export const register = command({
     return { id, partitions };
   },
 });
+
+/** Each range of offsets has this many ids of either kind, more than a cluster ever registers. */
+const IDS_PER_RANGE = 1_000_000_000;
+
+/** Continues the ids in the cluster's range of offsets, because programs may hold lost ones. */
+export function skipRegistrations(state: MetadataState, context: HasFeatureLevel): void {
+  if (levelOf(context) < SKIPPED_REGISTRATIONS_LEVEL) return;
+  const first = state.offsetRange * IDS_PER_RANGE;
+  for (const kind of ["producer", "consumer"] as const) {
+    if (first > (state.counters.get(kind) ?? 1)) state.counters.set(kind, first);
+  }
+}
 
 function createsTopic(
   { kind, topic, mayMakeTopic }: t.Decoded<typeof registration>,

@@ -21,6 +21,7 @@ import {
 import { recordOriginMethod } from "../../protocol/backups/restore_origins.ts";
 import { change } from "./command.ts";
 import { type MetadataState, type MetadataView, sortedValues } from "./state.ts";
+import { skipRegistrations } from "./registrations.ts";
 import { addTopic } from "./topic_options.ts";
 import { deleteTopic } from "./topics.ts";
 import { detachedUser, isClusterAdmin, USERS } from "./users.ts";
@@ -77,7 +78,7 @@ export const openRestore = change({
   fields: openRestoreMethod.request,
   audit: ({ restoreId, topics, users }) =>
     `finish restore of ${restoreId}, topics: ${topics}, users: ${users}`,
-  apply(state, { restoreId, routine, offsetRange, ...expected }) {
+  apply(state, { restoreId, routine, offsetRange, restoredFrom, ...expected }, context) {
     if (offsetRange > LAST_RANGE) throw refusal("restored_offsets_too_high");
     const topics = topicsOfRestore(state, restoreId);
     if (topics.some(({ isOpen }) => isOpen)) return;
@@ -98,12 +99,13 @@ export const openRestore = change({
     for (const user of added) state.users.set(user.name, user);
     if (added.length > 0) state.nextNumber(USERS);
     state.offsetRange = Math.max(state.offsetRange, offsetRange);
+    skipRegistrations(state, context);
     state.isClosed = false;
+    state.restoredFrom = restoredFrom ?? routine?.clusterId ?? state.restoredFrom;
     if (routine) {
       // The file is the last stored backup of what this cluster now holds.
       const { everyMs, takenAtMs: storedAtMs } = routine;
       state.backupRoutine ??= { everyMs, setUpAtMs: storedAtMs, begunAtMs: null, storedAtMs };
-      state.restoredFrom = routine.clusterId;
     }
     // A restore without topics keeps its staged users, so that a retry of this command still finds
     // the expected counts.

@@ -7,6 +7,7 @@
  * restore writes into closed topics, which clients cannot use until the restore opens them.
  */
 
+import { PLANNED_MOVES_LEVEL } from "../../base/levels.ts";
 import * as t from "../../base/encoding/codec.ts";
 import {
   BACKUP_DELAYS_LEVEL,
@@ -322,6 +323,8 @@ export const openRestoreMethod = method(
     ),
     /** The range in which the restored queues continue, or 0 if it is not to be recorded. */
     offsetRange: t.since(OFFSET_RANGES_LEVEL, t.whole, 0),
+    /** The file's cluster, if its clients may follow. The default is the one in `routine`. */
+    restoredFrom: t.since(PLANNED_MOVES_LEVEL, t.nullable(t.token), null),
   },
   changed,
 );

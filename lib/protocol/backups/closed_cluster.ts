@@ -29,5 +29,7 @@ export function requireOpenCluster(
 ): void {
   if (!isClosed) return;
   const reason = `the cluster is new and still closed. ${CLOSED_CLUSTER_ADVICE}`;
-  throw new TrilogError("unavailable", sentence`Cannot ${action}: ${reason}`);
+  throw new TrilogError("unavailable", sentence`Cannot ${action}: ${reason}`, {
+    subcode: "cluster_closed",
+  });
 }

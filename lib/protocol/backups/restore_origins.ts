@@ -30,7 +30,7 @@ export const recordOriginMethod = method(
 /** Returns the origin of the cluster, and that of a topic. The read is linearizable. */
 export const originMethod = readMethod("manager.origin", { topic: t.nullable(t.name) }, {
   clusterId: t.token,
-  /** The cluster whose backup was restored last, or null if that cluster had no backup routine. */
+  /** The cluster whose backup was restored last, or null if clients may not follow that restore. */
   restoredFrom: t.nullable(t.token),
   /** It is null unless a restore of such a backup has created the topic. */
   topic: t.nullable(topicOrigin),

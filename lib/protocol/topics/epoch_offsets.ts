@@ -90,6 +90,36 @@ export function lossesAhead(ranges: readonly LostRange[], offset: number): reado
   return ranges.filter(({ to }) => to > offset);
 }
 
+/** The offsets that a partition has skipped. */
+export interface Gaps {
+  readonly ranges: readonly LostRange[];
+  /** The offset at which the partition continued after its restore, or 0. */
+  readonly restoredTo: number;
+}
+
+/**
+ * Returns whether a reader that moves from `from` to `to` follows a restore from the end of its backup.
+ * That is no loss, because a planned move has no later messages. A reader beyond that end has seen some.
+ */
+export function isRestoreJump({ from, to }: LostRange, restoredTo: number): boolean {
+  return to <= restoredTo && movedToRange(from, rangeOf(to)) === to;
+}
+
+/** Returns the ranges that will be reported as lost to a group at this offset. */
+export function reportedLosses({ ranges, restoredTo }: Gaps, offset: number): LostRange[] {
+  return lossesAhead(ranges, offset)
+    .filter(({ from, to }) => !isRestoreJump({ from: Math.max(from, offset), to }, restoredTo));
+}
+
+/** Returns the end of the gap that contains an offset before a partition's start, or null if none does. */
+export function endOfGapAt({ ranges, restoredTo }: Gaps, offset: number): number | null {
+  const range = ranges.find(({ from, to }) => from <= offset && offset < to);
+  if (range !== undefined) return range.to;
+  // A partition lists no gap before its first message, but a restore has kept the position of its end.
+  const isJumped = offset < restoredTo && movedToRange(offset, rangeOf(restoredTo)) >= restoredTo;
+  return isJumped ? restoredTo : null;
+}
+
 /**
  * Moves an offset forwards or backwards without counting the lost ranges, which must be in ascending
  * order. The result may lie outside the partition.

@@ -1,6 +1,6 @@
 """Notices that another cluster has replaced the one that a client has used. It does no I/O.
 
-A client continues only with a cluster that was restored from a routine backup of its own. A request
+A client continues only with a cluster that was restored from a backup of its own. A request
 never moves there by itself, because its addresses and leases may name other jobs.
 """
 

@@ -24,7 +24,7 @@ _LONG_POLL_SECONDS = 20
 _HISTORY_TIMEOUT = 35
 #: A long poll lasts whole seconds, so the last fraction of a wait consists of short polls.
 _SHORT_POLL_SECONDS = 0.05
-#: The offsets of a queue jump by this much when a routine backup is restored.
+#: The offsets of a queue jump by this much when a backup is restored.
 _OFFSET_JUMP = 10**12
 #: Asks for the ids of partitions.
 PIN_HEADERS = {"trilog-pin": "true"}

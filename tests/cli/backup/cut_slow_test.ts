@@ -71,7 +71,11 @@ Deno.test("a backup has the messages behind an open transaction, even if that co
       .partitionRequest("out", 0, dequeueMethod, request, { deadlineMs: 10_000 });
     return (await restored.settle(asked)).offset;
   };
-  assertEquals([await dequeue(0), await dequeue(1), await dequeue(2)], [0, 2, 3], "HTTP consumers");
+  assertEquals(
+    [await dequeue(0), await dequeue(1), await dequeue(2)],
+    [0, 2, restored.jumped(3)],
+    "HTTP consumers",
+  );
 });
 
 /**
@@ -223,14 +227,19 @@ Deno.test("deleted messages do not return, and a group beyond the end is clamped
   assertStringIncludes(backup.warnings.join(), "group ahead is beyond the end of t/0");
   const restored = await World.restored(backup.file);
   assertEquals(await restored.read("t"), { startOffset: 4, values: new Map([[4, "e"], [5, "f"]]) });
-  assertEquals(await restored.committed("ahead", "t"), { offset: 6, metadata: "remark" });
+  assertEquals(await restored.committed("ahead", "t"), {
+    offset: restored.jumped(6),
+    metadata: "remark",
+  });
 });
 
 Deno.test("a file that could not be restored is not renamed to its final name", async () => {
   const world = await compactedWorld(12);
   const backup = world.startBackup();
   const add = backup.writer.add.bind(backup.writer);
-  backup.writer.add = (part) => add(part.kind === "topic" ? { ...part, partitions: 5_000 } : part);
+  backup.writer.add = (part) => {
+    if (part.kind !== "origin") add(part.kind === "topic" ? { ...part, partitions: 5_000 } : part);
+  };
   await rejectsWith("invalid_argument", () => world.settle(backup.done), "5,000 partitions");
   assertEquals(existsSync(backup.file), false);
 });

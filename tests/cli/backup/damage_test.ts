@@ -54,8 +54,8 @@ Deno.test("a damaged topic is named, and does not stop a backup that omits it", 
   await world.burn();
   await world.restore(backup.file);
   await world.produce("logs", "new");
-  assertEquals([...(await world.read("logs")).values], [[4, "new"]]);
-  assertEquals((await world.committed("readers", "logs")).offset, 4);
+  assertEquals([...(await world.read("logs")).values], [[world.jumped(4), "new"]]);
+  assertEquals((await world.committed("readers", "logs")).offset, world.jumped(4));
   assertEquals(await world.values("mail"), ["job"]);
 });
 

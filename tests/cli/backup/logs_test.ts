@@ -10,7 +10,7 @@ import { checkRestorable } from "../../../lib/cli/backup/restore_plan.ts";
 import { retentionWarnings } from "../../../lib/cli/backup/restore_retention.ts";
 import { readSummary } from "../../../lib/cli/backup/restore_summary.ts";
 import { PartitionMachine } from "../../../lib/partition/machine.ts";
-import { storeOffsetMethod } from "../../../lib/protocol/mod.ts";
+import { offsetsWithoutJumps, storeOffsetMethod } from "../../../lib/protocol/mod.ts";
 import { EAGER_COMPACTION, ONE_SERVER, World } from "../../support/backup_world.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 import { writtenFile } from "./files.ts";
@@ -42,8 +42,8 @@ Deno.test("an omitted topic returns empty at its end, and one with jobs is refus
   await world.burn();
   await world.restore(file);
   await world.produce("logs", "d");
-  assertEquals([...(await world.read("logs")).values], [[3, "d"]]);
-  assertEquals((await world.committed("readers", "logs")).offset, 3);
+  assertEquals([...(await world.read("logs")).values], [[world.jumped(3), "d"]]);
+  assertEquals((await world.committed("readers", "logs")).offset, world.jumped(3));
   assertEquals(await world.values("mail"), ["job"]);
 });
 
@@ -100,7 +100,7 @@ async function writeFor(world: World, durationMs: number): Promise<number[]> {
     await world.produce("logs", "line");
     await world.cluster.run(500);
     const { startOffset, endOffset } = world.leaderOf("logs").served.machine;
-    sizes.push(endOffset - startOffset);
+    sizes.push(offsetsWithoutJumps(startOffset, endOffset));
   }
   return sizes;
 }
@@ -152,6 +152,6 @@ Deno.test("ages pause in a closed topic, spare jobs, and follow the last run of 
     await world.cluster.run(3_000);
     assertEquals(starts(), [0, 0, 0]);
     await world.cluster.run(12_000);
-    assertEquals(starts(), expected);
+    assertEquals(starts(), expected.map((start) => start && world.jumped(start)));
   }
 });

@@ -112,11 +112,10 @@ async function checkMessages(
       const name = `${topic}/${partition}`;
       const { start, end } = offsets.get(name)!;
       assert(end >= (ends.get(name) ?? 0), `${name} has all that was acknowledged before`);
-      const range = topic === "jobs" ? world.cluster.deployment.metadata.offsetRange : 0;
-      const next = protocol.movedToRange(end, range);
+      const next = world.jumped(end);
       assertEquals(await world.settle(world.client.offset(topic, partition, "latest")), next, name);
       const { startOffset, values } = await world.read(topic, partition);
-      if (retentionBytes === undefined) assertEquals(startOffset, start, name);
+      if (retentionBytes === undefined) assertEquals(startOffset, start < end ? start : next, name);
       if (topic !== "expiring" && topic !== "jobs") assertEquals(start, 0, name);
       const model = [...load.sent.get(name) ?? []].sort(([left], [right]) => left - right)
         .filter(([offset]) => offset >= startOffset && offset < end);
@@ -130,7 +129,7 @@ async function checkMessages(
       }
       const method = protocol.lostOffsetsMethod;
       const lost = world.client.partitionRequest(topic, partition, method, {}, { deadlineMs: 9e3 });
-      const jumps = next > end ? [{ from: end, to: next }] : [];
+      const jumps = start < end ? [{ from: end, to: next }] : [];
       assertEquals((await world.settle(lost)).ranges, jumps, `${name} reports no other loss`);
     }
   }
@@ -214,8 +213,10 @@ function contentOf(file: string) {
         }
       }
     } else if (part.kind === "partition") {
-      others.push(JSON.stringify({ ...part, endOffset: protocol.movedToRange(part.endOffset, 0) }));
-    } else if (part.kind !== "cluster" && part.kind !== "end") others.push(JSON.stringify(part));
+      const [startOffset, endOffset] = [part.startOffset, part.endOffset]
+        .map((offset) => protocol.movedToRange(offset, 0));
+      others.push(JSON.stringify({ ...part, startOffset, endOffset }));
+    } else if (!["cluster", "origin", "end"].includes(part.kind)) others.push(JSON.stringify(part));
   }
   return { messages, jobs, others: others.sort() };
 }

@@ -1,5 +1,7 @@
 /** These tests leave an application running while its cluster is lost and restored. */
 
+import { readBackup } from "../../../lib/cli/backup/backup_file.ts";
+import { writtenFile } from "./files.ts";
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { sleep } from "../../../lib/base/time/clock.ts";
 import { checkRestorable } from "../../../lib/cli/backup/restore_plan.ts";
@@ -233,7 +235,7 @@ Deno.test("an idle client finds a job of the restored cluster by its stored addr
   await rejectsWith("no_such_job", () => world.settle(ofLost.status()));
 });
 
-Deno.test("a stream jumps only with a routine and a work group, and consumers pass the gap", async () => {
+Deno.test("every topic jumps, with or without a routine, and consumers pass the gap", async () => {
   for (const hasRoutine of [true, false]) {
     const site = await Site.start(7, hasRoutine);
     const { world } = site;
@@ -245,7 +247,7 @@ Deno.test("a stream jumps only with a routine and a work group, and consumers pa
     await world.commit("idle", "empty", 0);
     await site.burnAndRestore(await world.backUp());
     const { client } = world.newProgram();
-    const gap = hasRoutine ? site.firstOffsets[0] : 0;
+    const gap = world.jumped(0);
     for (const topic of ["jobs", "stream", "empty"]) await world.settle(client.enqueue(topic, "c"));
     const read = async (group, topic, count) => {
       const [offsets, losses] = [[], []];
@@ -253,10 +255,10 @@ Deno.test("a stream jumps only with a routine and a work group, and consumers pa
       while (offsets.length < count) offsets.push((await world.settle(consumer.next())).offset);
       return [offsets, losses];
     };
-    assertEquals(await read("behind", "jobs", 2), [[1, gap + 2], hasRoutine ? [2] : []]);
+    assertEquals(await read("behind", "jobs", 2), [[1, gap + 2], []]);
     assertEquals(await read("current", "jobs", 1), [[gap + 2], []]);
     assertEquals(await read("idle", "empty", 1), [[gap], []]);
-    assertEquals(await read("new", "stream", 3), [[0, 1, 2], []]);
+    assertEquals(await read("new", "stream", 3), [[0, 1, gap + 2], []]);
     assertEquals(protocol.messagesBetween(0, gap + 3, 1), 3);
   }
 });
@@ -297,7 +299,7 @@ Deno.test("a handle never names a job of an earlier topic with the same name", a
   await rejectsWith("no_such_job", () => world.settle(lost.status()), "restored");
 });
 
-Deno.test("a client follows neither the backup of another cluster nor one without a routine", async () => {
+Deno.test("a client follows neither the backup of another cluster nor one of 0.10.0 without a routine", async () => {
   const other = await Site.start(4);
   await other.world.createTopic("mail");
   const foreign = await other.world.backUp();
@@ -308,7 +310,8 @@ Deno.test("a client follows neither the backup of another cluster nor one withou
     const worker = client.queue("mail").process(() => sleep(client.clock, 1));
     const failure = worker.finished.catch((thrown) => thrown);
     await world.settle(worker.ready);
-    await site.burnAndRestore(isForeign ? foreign : await world.backUp());
+    const parts = [...readBackup(await world.backUp())].filter(({ kind }) => kind !== "origin");
+    await site.burnAndRestore(isForeign ? foreign : writtenFile(parts));
     assertEquals((await world.settle(failure)).code, "wrong_cluster");
     await rejectsWith("wrong_cluster", () => world.settle(client.queue("mail").add(1)));
   }

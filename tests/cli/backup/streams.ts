@@ -6,7 +6,7 @@ import { checkSummary, RESTORE_LIMITS } from "../../../lib/cli/backup/restore_pl
 import { ResumableRestore } from "../../../lib/cli/backup/restore_resumable.ts";
 import { receiveBatches } from "../../../lib/cli/backup/restore_stream.ts";
 import { endOffsetOf, recordsOf } from "../../../lib/protocol/batch/batch_reader.ts";
-import { fetchMethod, RESTORE_CLIENT_NAME } from "../../../lib/protocol/mod.ts";
+import { fetchMethod, movedToRange, RESTORE_CLIENT_NAME } from "../../../lib/protocol/mod.ts";
 import { DEADLINE_MS, type World } from "../../support/backup_world.ts";
 import { FakeTerminal } from "../../terminal/fake_terminal.ts";
 
@@ -57,6 +57,9 @@ export async function contentOf(world: World, topic: string, partition = 0) {
     records.push(...batches.flatMap((batch) => [...recordsOf(batch)]));
     offset = batches.length === 0 ? endOffset : endOffsetOf(batches.at(-1));
   }
-  const lost = missingOffsets.filter(({ to }) => to > startOffset);
-  return { startOffset, endOffset, lost, records };
+  // Each cluster draws its own range for the end.
+  const comparable = (offset: number) => offset === endOffset ? movedToRange(offset, 0) : offset;
+  const lost = missingOffsets.filter(({ to }) => to > startOffset)
+    .map(({ from, to }) => ({ from, to: comparable(to) })).filter(({ from, to }) => from !== to);
+  return { startOffset: comparable(startOffset), endOffset: comparable(endOffset), lost, records };
 }

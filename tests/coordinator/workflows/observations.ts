@@ -10,10 +10,10 @@ export async function messagesIn(client, topic: string): Promise<string[]> {
   for (const { partition } of (await client.topic(topic)).partitions) {
     const reads = new PartitionReads(client, { topic, partition }, () => ({ deadlineMs: 10_000 }));
     const end = await client.offset(topic, partition, "latest");
-    for (let offset = 0; offset < end;) {
+    for (let offset = await client.offset(topic, partition, "earliest"); offset < end;) {
       const records = recordsFrom(await reads.fetch(offset, 1_000_000), offset);
       values.push(...records.map(({ value }) => displayText(value)));
-      offset = records.at(-1).offset + 1;
+      offset = records.length === 0 ? end : records.at(-1).offset + 1;
     }
   }
   return values;

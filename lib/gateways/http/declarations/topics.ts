@@ -87,7 +87,7 @@ export const TOPIC_ROUTES = {
     answers: {
       restored_from: required(
         nullable(text),
-        "The lost cluster. It is null unless that cluster had routine backups with this topic.",
+        "The lost cluster. It is null unless this topic was restored from a backup of that cluster.",
       ),
       end_offsets: required(
         list(whole, undefined, 0),

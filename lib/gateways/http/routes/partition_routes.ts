@@ -1,10 +1,12 @@
 /** A reader over HTTP keeps its own position, so any server can answer each of its requests. */
 
+import { endOfGapAt, type Gaps, isRestoreJump } from "../../../protocol/topics/epoch_offsets.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import type { PartitionPin } from "../../../client/connection/access.ts";
 import {
   batchesOf,
   type BatchRecord,
+  mayHaveJumped,
   PartitionReads,
 } from "../../../client/consumer/partition_reads.ts";
 import type { FetchResponse } from "../../../protocol/mod.ts";
@@ -54,14 +56,21 @@ export function partitionHandlers(client: ApiClient): Handlers<typeof PARTITION_
 
 async function readPage(reads: PartitionReads, from: number, maxWaitMs: number): Promise<Page> {
   try {
-    return pageOf(await reads.fetch(from, FETCH_BYTES, { maxWaitMs }), from);
+    const response = await reads.fetch(from, FETCH_BYTES, { maxWaitMs });
+    const page = pageOf(response, from);
+    return mayHaveJumped(response, from) ? withoutRestoreJumps(page, await reads.gaps()) : page;
   } catch (thrown) {
     if (toTrilogError(thrown).code !== "offset_out_of_range") throw thrown;
     // A broker refuses lost offsets before its first message like those that retention has deleted.
-    const range = (await reads.lostRanges()).find((lost) => lost.from <= from && from < lost.to);
-    if (range === undefined) throw thrown;
-    return { messages: [], lost: [{ from, to: range.to }], next: range.to };
+    const gaps = await reads.gaps();
+    const to = endOfGapAt(gaps, from);
+    if (to === null) throw thrown;
+    return withoutRestoreJumps({ messages: [], lost: [{ from, to }], next: to }, gaps);
   }
+}
+
+function withoutRestoreJumps(page: Page, { restoredTo }: Gaps): Page {
+  return { ...page, lost: page.lost.filter((range) => !isRestoreJump(range, restoredTo)) };
 }
 
 /** Offsets that compaction removed still belong to a batch, so a gap between batches means loss. */

@@ -1,0 +1,147 @@
+/** A restore gives no offset and no id of the lost cluster to anything new. */
+
+import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { limits } from "../../../lib/base/limits.ts";
+import { readSummary } from "../../../lib/cli/backup/restore_summary.ts";
+import * as protocol from "../../../lib/protocol/mod.ts";
+import { request } from "../../../lib/verify/sim/deployment/http.ts";
+import { ONE_SERVER, World } from "../../support/backup_world.ts";
+
+const WITH_HTTP = { ...ONE_SERVER, hasOtherClients: true };
+
+async function http(world: World, line: string, body = {}) {
+  const [{ address }] = world.cluster.deployment.brokers;
+  const text = line.startsWith("GET") ? "" : JSON.stringify(body);
+  const response = await world.settle(request(world.newProgram().sockets, address, line, text));
+  return JSON.parse(response.text);
+}
+
+/** Reads to the end with the library and over HTTP, which must agree. */
+async function readFrom(world: World, topic: string, from: number) {
+  const losses = [];
+  const reader = world.client.reader(topic, 0, { from, onLoss: (at) => losses.push(at) });
+  const end = await world.settle(world.client.offset(topic, 0, "latest"));
+  let count = 0;
+  while (reader.offset < end) count += (await world.settle(reader.next())).records.length;
+  const overHttp = { count: 0, losses: [] };
+  for (let next = from; next < end;) {
+    const page = await http(world, `GET /topics/${topic}/partitions/0/messages?from=${next}`);
+    overHttp.count += page.messages.length;
+    overHttp.losses.push(...page.lost.map((range) => range.from));
+    next = page.next;
+  }
+  assertEquals(overHttp, { count, losses });
+  return { count, losses };
+}
+
+Deno.test("a reader gets every new message, and hears of a loss only if it had read beyond the backup", async () => {
+  const world = await World.start(1, WITH_HTTP);
+  for (const topic of ["filled", "empty"]) await world.createTopic(topic);
+  await world.produce("filled", "a", "b");
+  const file = await world.backUp();
+  await world.burn();
+  await world.restore(file);
+  for (const topic of ["filled", "empty"]) await world.produce(topic, "x", "y", "z");
+  assertEquals(await readFrom(world, "filled", 0), { count: 5, losses: [] });
+  assertEquals(await readFrom(world, "filled", 2), { count: 3, losses: [] });
+  assertEquals(await readFrom(world, "filled", 3), { count: 3, losses: [3] });
+  assertEquals(await readFrom(world, "empty", 0), { count: 3, losses: [] });
+  assertEquals(await readFrom(world, "empty", 1), { count: 3, losses: [1] });
+
+  const second = await world.backUp();
+  await world.burn();
+  await world.restore(second);
+  assertEquals(await readFrom(world, "filled", 0), { count: 5, losses: [] });
+});
+
+Deno.test("a rehearsal keeps the offsets of streams, but not those of queues", async () => {
+  const world = await World.start(2, ONE_SERVER);
+  await world.createTopic("stream");
+  await world.produce("stream", "a");
+  await world.settle(world.client.queue("mail").add(1));
+  const file = await world.backUp();
+  await world.burn();
+  await world.restore(file, { isRehearsal: true });
+  const endOf = (topic: string) => world.settle(world.client.offset(topic, 0, "latest"));
+  assertEquals(await endOf("stream"), 1);
+  assert(protocol.rangeOf(await endOf("mail")) > 0);
+});
+
+Deno.test("the ids of registered producers and consumers are not given again", async () => {
+  const world = await World.start(3, WITH_HTTP);
+  await world.createTopic("t");
+  const register = async () => [
+    (await http(world, "POST /producer/register", { topic: "t" })).producer_id,
+    (await http(world, "POST /consumer/register", { topic: "t" })).consumer_id,
+  ];
+  const file = await world.backUp();
+  const [lostProducer, lostConsumer] = await register();
+  await world.burn();
+  await world.restore(file);
+  const [producer, consumer] = await register();
+  assert(producer > lostProducer && consumer > lostConsumer);
+  await http(world, "POST /producer/produce", { topic: "t", producer_id: producer, message: "m" });
+  const consume = (id: number) => http(world, `GET /consumer/consume?topic=t&consumer_id=${id}`);
+  assertEquals((await consume(lostConsumer)).code, "no_such_consumer");
+  assertEquals((await consume(consumer)).message, "m");
+});
+
+Deno.test("a running program follows the restore of a cluster without a backup routine", async () => {
+  const world = await World.start(4, ONE_SERVER);
+  const mail = world.client.queue("mail");
+  const saved = await world.settle(mail.add(1, { delayMs: 30_000 }));
+  mail.process(() => "sent");
+  const file = await world.backUp();
+  await world.burn(true);
+  await world.restore(file);
+  assertEquals(await world.settle(saved.result()), "sent");
+});
+
+Deno.test("a restore sets the number of replicas and the leader rack, or names their commands", async () => {
+  const count = limits.maxPartitionReplicas;
+  const world = await World.start(5, {
+    growth: { initialMembers: count },
+    managers: 0,
+    brokers: count,
+    racks: count,
+  });
+  await world.cluster.run(5_000);
+  await world.createTopic("t");
+  const settings = async (of: World) => {
+    const status = await of.ask(protocol.clusterStatusMethod, { consistency: "linearizable" });
+    return [status.replicaCount, status.leaderRack?.rack];
+  };
+  const [{ rack }] = (await world.settle(world.client.refresh())).brokers;
+  await world.ask(protocol.setReplicaCountMethod, { requestId: "replicas", count });
+  await world.ask(protocol.setLeaderRackMethod, { requestId: "rack", rack });
+  const [file, older] = [await world.backUp(), await world.backUp({ maxLevel: 9 })];
+  assertEquals(readSummary(older).cluster.replicaCount, null);
+  await world.burn();
+  assertEquals(await world.restore(file), []);
+  assertEquals(await settings(world), [count, rack]);
+
+  const small = await World.start(6, ONE_SERVER);
+  const [ofReplicas, ofRack] = await small.restore(file);
+  assertStringIncludes(ofReplicas, `trilog cluster replicas ${count}`);
+  assertStringIncludes(ofRack, `trilog cluster leader-rack ${rack}`);
+});
+
+Deno.test("a job keeps its id in a backup during which a later job has taken that id", async () => {
+  const world = await World.start(7, ONE_SERVER);
+  const add = (data: string, singleton: string) =>
+    world.client.queue("mail").add(data, { id: "only", singleton });
+  const first = await world.settle(add("first", "replace"));
+  const backup = world.startBackup();
+  const { client } = backup;
+  const send = client.partitionRequest.bind(client);
+  let second = null;
+  client.partitionRequest = async (topic, partition, method, ...rest) => {
+    if (method === protocol.backupIdsMethod) await (second ??= add("second", "replace"));
+    return await send(topic, partition, method, ...rest);
+  };
+  await world.settle(backup.done);
+  assert((await second).address !== first.address);
+  await world.burn();
+  await world.restore(backup.file);
+  assertEquals((await world.settle(add("third", "skip"))).address, first.address);
+});
