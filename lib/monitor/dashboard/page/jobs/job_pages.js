@@ -1,7 +1,7 @@
 // This module holds what the lists of unfinished and finished jobs share: the search, the paging,
 // and the choice of the job that is open.
 
-import { html, useLayoutEffect, useRef, useState } from "../preact.js";
+import { html, useState } from "../preact.js";
 import { store } from "../store.js";
 import { Note, Waiting } from "../shared/components.js";
 import { useResponse } from "../shared/requests.js";
@@ -13,6 +13,8 @@ import { groupPath } from "../queues/queues.js";
 import { ResultCard } from "./result_card.js";
 
 const PAGE_SIZE = 20;
+/** Looking up a job may search the history, so it waits for this pause in the typing. */
+const TYPING_MS = 300;
 export const POLL_INTERVAL_MS = 2_000;
 
 export const notFoundHint = ({ denial }) =>
@@ -38,8 +40,10 @@ export function useJobPages(group, { route, fixed = {}, filters, read }) {
   const path = `${groupPath(group)}/${route}?${new URLSearchParams(parameters)}`;
   /** The job that is expanded, and its page, which must not change while the user reads it. */
   const [opened, setOpened] = useState(null);
-  const poll = async (previous) => {
+  const poll = async (previous, signal) => {
     if (search.job === undefined) return await read(path);
+    if (previous === undefined) await new Promise((resolve) => setTimeout(resolve, TYPING_MS));
+    signal.throwIfAborted();
     const job = await findJob(group, search.job, previous && (previous.jobs[0] ?? null));
     return { jobs: job === null ? [] : [job], next: null };
   };
@@ -106,22 +110,12 @@ export function filterControl(name) {
 
 /** Shows the filters `children`, followed by the field for an id or an address. */
 export function SearchForm({ label, children }) {
-  const { value, onInput: apply } = filterControl("job");
-  const field = useRef(null);
-  useLayoutEffect(() => void (field.current.value = value), [value]);
-  const submit = (event) => {
-    event.preventDefault();
-    apply({ target: field.current });
-  };
-  // Looking up a job may search the history, so it waits until the user leaves the field.
-  const input = (event) => event.target.value === "" && apply(event);
   return html`
-    <form class="row" role="search" aria-label=${label} onSubmit=${submit}>
+    <div class="row" role="search" aria-label=${label}>
       ${children}
-      <input type="search" name="job" class="long" aria-label="Id or address" ref=${field}
-        placeholder="Id or address" onInput=${input} onChange=${apply} />
-      <button>Search</button>
-    </form>
+      <input type="search" class="long" aria-label="Id or address" placeholder="Id or address"
+        ...${filterControl("job")} />
+    </div>
   `;
 }
 
