@@ -225,6 +225,7 @@ def test_the_asyncio_forms_work_in_one_event_loop_after_another(server, name):
         await (await client.register_producer(f"{name}-log")).enqueue("tea")
         consumer = await client.register_consumer(f"{name}-log")
         assert (await consumer.size(), (await consumer.dequeue()).text) == (1, "tea")
+        await consumer.commit()
 
     asyncio.run(jobs())
     asyncio.run(messages())

@@ -9,10 +9,11 @@ import { COORDINATOR_LEVEL } from "../../base/stored_levels.ts";
 import { mixOf } from "../../base/encoding/mix.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
 import { catchRefusal, decodeCommand, isOffsetCommand } from "../../partition/commands.ts";
-import { ConsumerTable, type OffsetBounds } from "../../partition/offsets/consumer_offsets.ts";
+import { ConsumerTable } from "../../partition/offsets/consumer_offsets.ts";
 import { GroupOffsetTable } from "../../partition/offsets/committed_offsets.ts";
+import { boundsOf } from "../../partition/offsets/offset_bounds.ts";
 import { applyOffsetCommand, type OffsetTables } from "../../partition/offsets/offset_tables.ts";
-import type { PartitionOffsets, PartitionRef } from "../../protocol/coordinators.ts";
+import type { PartitionRef } from "../../protocol/coordinators.ts";
 import type { CommandOf } from "../commands.ts";
 import type { MembershipState } from "./membership_state.ts";
 
@@ -139,25 +140,6 @@ export function topicPrefixOf(raftGroupId: string): string {
 export function isInSameTopic(raftGroupId: string): (other: string) => boolean {
   const topic = topicPrefixOf(raftGroupId);
   return (other) => other.startsWith(topic);
-}
-
-/** The bounds that apply if a command states none. They accept every offset. */
-const UNBOUNDED: OffsetBounds = { startOffset: 0, endOffset: Infinity, locate: () => null };
-
-function boundsOf(offsets: PartitionOffsets | null): OffsetBounds {
-  if (offsets === null) return UNBOUNDED;
-  const { startOffset, endOffset, missing } = offsets;
-  return {
-    startOffset,
-    endOffset,
-    locate(offset) {
-      let baseOffset = Math.max(offset, startOffset);
-      for (const { from, to } of missing) {
-        if (baseOffset >= from && baseOffset < to) baseOffset = to;
-      }
-      return baseOffset < endOffset ? { baseOffset } : null;
-    },
-  };
 }
 
 const storedPartitions = t.list(t.record({

@@ -4,31 +4,46 @@
  */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { maxRecordBytes, recordsOf } from "../../protocol/batch/batch_reader.ts";
 import { hasNoGaps, readableFrom } from "../../broker/fetch/readable_offsets.ts";
 import {
+  confirmMethod,
   consumerPositionMethod,
   deleteConsumerMethod,
   dequeueMethod,
+  type DequeueResponse,
+  holdMethod,
 } from "../../protocol/registrations/broker_methods.ts";
-import { batchAt } from "../../broker/fetch/fetching.ts";
 import { deletedResponse, dequeueResponse } from "../../partition/commands.ts";
 import type { CommittedOffsetHandler } from "../../broker/links/committed_offsets.ts";
 import type { ServedPartition } from "../../broker/served_partition.ts";
 import type { Broker } from "../../broker/broker.ts";
+import { confirm, hold } from "./held_messages.ts";
+import { valueAt } from "./message_values.ts";
 
 export function serveHttpConsumers(broker: Pick<Broker, "handleOffsets" | "metrics">): void {
-  broker.handleOffsets(dequeueMethod, async (partition, request, committedOffsets) => {
-    const response = await broker.metrics.recordDequeue(
-      dequeue(partition, request, committedOffsets),
-    );
+  const recorded = async (
+    partition: ServedPartition,
+    consumer: number,
+    delivery: Promise<DequeueResponse>,
+  ) => {
+    const response = await broker.metrics.recordDequeue(delivery);
     const { offset } = response;
-    const consumer = `consumer ${request.consumer}`;
     if (offset !== null) {
-      partition.trace.recordFetched(offset, offset + 1, consumer, "the HTTP API");
+      partition.trace.recordFetched(offset, offset + 1, `consumer ${consumer}`, "the HTTP API");
     }
     return response;
-  });
+  };
+  broker.handleOffsets(
+    dequeueMethod,
+    (partition, request, offsets) =>
+      recorded(partition, request.consumer, dequeue(partition, request, offsets)),
+  );
+  broker.handleOffsets(
+    holdMethod,
+    (partition, request, offsets) =>
+      recorded(partition, request.consumer, hold(partition, request, offsets)),
+  );
+  broker.handleOffsets(confirmMethod, confirm);
   broker.handleOffsets(consumerPositionMethod, consumerPosition);
   broker.handleOffsets(deleteConsumerMethod, deleteConsumer);
 }
@@ -91,29 +106,4 @@ function dequeuedValue(partition: ServedPartition, offset: number): Uint8Array |
     if (!retryable) throw thrown;
     throw new TrilogError("outcome_unknown", message, { cause: thrown });
   }
-}
-
-/** Returns the value of a committed message. */
-function valueAt(partition: ServedPartition, offset: number): Uint8Array | null {
-  if (offset < partition.machine.startOffset) throw droppedError(partition, offset, "retention");
-  const batch = batchAt(partition, Math.max(offset, partition.startOffset));
-  if (batch !== undefined) {
-    partition.budget.charge(maxRecordBytes(batch));
-    for (const record of recordsOf(batch)) {
-      if (record.offset === offset) return record.value?.slice() ?? null;
-    }
-    if (offset >= partition.startOffset) throw droppedError(partition, offset, "a compaction");
-  }
-  // Either the other replicas committed the message while this broker's disk was full, or this
-  // replica deleted the message to free space before a `trim` command was committed. A retry gets
-  // the same message or the next one.
-  throw new TrilogError(
-    "unavailable",
-    `Cannot read ${partition.label} at offset ${offset}: the message is not on this disk`,
-  );
-}
-
-function droppedError({ label }: ServedPartition, offset: number, cause: string): TrilogError {
-  const message = `Cannot read ${label} at offset ${offset}: ${cause} has dropped that message`;
-  return new TrilogError("offset_out_of_range", message);
 }

@@ -8,7 +8,8 @@
  * one. Each manager queues the requests that it receives. To order requests across managers, each
  * partition counts the consumer's answered requests in a sequence number. A manager reads that
  * number and sends it with its dequeue, which takes effect only if the number has not changed.
- * Otherwise the request gets status 503 and consumes nothing.
+ * Otherwise the request gets status 503 and consumes nothing. A request with `hold` or `done` needs
+ * none of that (see `held_messages.ts`).
  */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
@@ -18,10 +19,12 @@ import { RecentMap } from "../../base/collections/lru.ts";
 import { messageFields } from "../http/routes/message_fields.ts";
 import type { Method } from "../../protocol/mod.ts";
 import {
+  confirmMethod,
   consumerPositionMethod,
   deleteConsumerMethod,
   dequeueMethod,
   type DequeueResponse,
+  holdMethod,
 } from "../../protocol/registrations/broker_methods.ts";
 import {
   retireConsumerMethod,
@@ -29,9 +32,13 @@ import {
 } from "../../protocol/registrations/manager_methods.ts";
 import type { PartitionRequest } from "../../client/connection/access.ts";
 import type { ApiClient, Exchange } from "../http/exchange.ts";
+import type { REGISTRATION_ROUTES } from "../http/declarations/registrations.ts";
+import type { InputOf } from "../http/schema/declaration.ts";
 import { RequestHash } from "../http/routes/identities.ts";
 import { type HttpResponse, success } from "../http/message.ts";
 import { type Registered, type Registrations } from "./cache.ts";
+
+type ConsumeInput = InputOf<typeof REGISTRATION_ROUTES["POST /consumer/consume"]>;
 
 /** The state of one request while it tries the partitions. */
 interface ConsumeContext {
@@ -39,6 +46,8 @@ interface ConsumeContext {
   readonly requestId: string;
   /** Whether the client supplied a request id and so may retry the request. */
   readonly isRetryable: boolean;
+  /** Whether the consumer stays at the message that it gets. */
+  readonly holds: boolean;
   readonly exchange: Exchange;
 }
 
@@ -58,23 +67,29 @@ export class ConsumerRoutes {
   readonly handlers = {
     "POST /consumer/register": (exchange: Exchange) =>
       this.registrations.register(exchange, "consumer"),
-    "POST /consumer/consume": (exchange: Exchange) => this.consume(exchange),
-    "GET /consumer/consume": (exchange: Exchange) => this.consume(exchange),
+    "POST /consumer/consume": (exchange: Exchange, input: ConsumeInput) =>
+      this.consume(exchange, input),
+    "GET /consumer/consume": (exchange: Exchange, input: ConsumeInput) =>
+      this.consume(exchange, input),
     "GET /size": (exchange: Exchange) => this.size(exchange),
     "DELETE /consumer": (exchange: Exchange) => this.delete(exchange),
   };
 
   constructor(private readonly client: ApiClient, private readonly registrations: Registrations) {}
 
-  private consume(exchange: Exchange): Promise<HttpResponse> {
+  private consume(exchange: Exchange, { hold = false, done }: ConsumeInput): Promise<HttpResponse> {
     const id = exchange.parameters.whole("consumer_id");
     const supplied = exchange.parameters.requestId();
     return this.consumerLock.run(id, async () => {
       throwIfDisconnected(exchange);
+      if (done !== undefined) {
+        await this.confirm(exchange, done);
+        if (!hold) return success({ message: null, partition: null, offset: null });
+      }
       // Without a request id from the client, only this server's own retries are deduplicated.
       const uniqueId = supplied ?? this.client.newRequestId();
       const hash = new RequestHash(supplied === null ? "own" : "consume", id, uniqueId);
-      const context = { requestId: hash.id, isRetryable: supplied !== null, exchange };
+      const context = { requestId: hash.id, isRetryable: supplied !== null, holds: hold, exchange };
       const consumeNext = (consumer: Registered) => {
         const requested = requestedPartition(consumer, exchange);
         const order = requested !== null
@@ -91,13 +106,25 @@ export class ConsumerRoutes {
     });
   }
 
+  private confirm(exchange: Exchange, done: NonNullable<ConsumeInput["done"]>): Promise<unknown> {
+    return this.registrations.use(exchange, "consumer", (consumer) => {
+      requireOwnPartition(consumer, done.partition);
+      const request = { consumer: consumer.id, offset: done.offset };
+      return this.callPartition({ consumer, exchange }, done.partition, confirmMethod, request);
+    });
+  }
+
   private async firstMessage(
     context: ConsumeContext,
     order: readonly number[],
   ): Promise<DequeueResponse & { readonly partition: number | null }> {
     let skipped = 0;
     for (const partition of order) {
-      const response = await this.dequeue(context, partition);
+      const response = context.holds
+        ? await this.callPartition(context, partition, holdMethod, {
+          consumer: context.consumer.id,
+        })
+        : await this.dequeue(context, partition);
       skipped += response.skipped;
       if (response.offset === null) continue;
       this.lastPartitions.set(context.consumer.id, partition);
@@ -247,7 +274,12 @@ function rotation(first: number, count: number): number[] {
 
 function requestedPartition(consumer: Registered, { parameters }: Exchange): number | null {
   const supplied = parameters.optionalWhole("partition");
-  if (supplied !== null && consumer.partition !== null && supplied !== consumer.partition) {
+  if (supplied !== null) requireOwnPartition(consumer, supplied);
+  return supplied ?? consumer.partition;
+}
+
+function requireOwnPartition(consumer: Registered, supplied: number): void {
+  if (consumer.partition !== null && supplied !== consumer.partition) {
     throw new TrilogError(
       "invalid_argument",
       `Cannot use partition ${supplied} as consumer ${consumer.id}: ` +
@@ -255,7 +287,6 @@ function requestedPartition(consumer: Registered, { parameters }: Exchange): num
         consumer.partition,
     );
   }
-  return supplied ?? consumer.partition;
 }
 
 /**

@@ -4,8 +4,9 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
+import { HELD_MESSAGES_LEVEL } from "../../base/levels.ts";
 import { method, partitionFields, readMethod, type ResponseOf, withConclusive } from "../method.ts";
-import { deduplicatedBy, fencedBy } from "../../base/requests/effects.ts";
+import { deduplicatedBy, fencedBy, harmlessBecause } from "../../base/requests/effects.ts";
 
 /**
  * Reads a message and advances the consumer in one replicated step. Rejects with
@@ -40,6 +41,29 @@ export const dequeueMethod = withConclusive(
 export type DequeueResponse = ResponseOf<typeof dequeueMethod>;
 
 const consumerRequest = t.record({ ...partitionFields, consumer: t.whole });
+
+const holding = { since: HELD_MESSAGES_LEVEL, act: "hold or confirm a consumer's message" };
+
+/** Reads the message at a consumer's position, and does not advance the consumer. */
+export const holdMethod = withConclusive(
+  "all",
+  method(
+    "broker.hold",
+    harmlessBecause("it moves no consumer"),
+    consumerRequest,
+    dequeueMethod.answer,
+    holding,
+  ),
+);
+
+/** Advances a consumer past the message at `offset`, unless it is already beyond that message. */
+export const confirmMethod = method(
+  "broker.confirm",
+  harmlessBecause("the message is already processed, and the position never falls"),
+  { ...partitionFields, consumer: t.whole, offset: t.whole },
+  {},
+  holding,
+);
 
 /** Returns the progress of a consumer in one partition. The read is linearizable. */
 export const consumerPositionMethod = readMethod("broker.consumer_position", consumerRequest, {

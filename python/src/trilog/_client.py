@@ -9,6 +9,7 @@ from ._connection import ClientOptions, connection_of
 from ._definition import Definition
 from ._event import AsyncEvent, Declarations, Event, EventDefinition
 from ._feeds import AsyncFeed, Closings, Feed
+from ._held_messages import HeldMessages
 from ._middleware import DeclaredMiddleware, Middleware, declare_middleware
 from ._options import Duration, Settings, settings_fields
 from ._queue import AsyncQueue, Queue
@@ -86,6 +87,7 @@ class Client(_BaseClient):
     ) -> None:
         super().__init__()
         self._transport: Transport = Transport(connection_of(bootstrap, options))
+        self._held = HeldMessages(self._transport.connection)
 
     @overload
     def queue(
@@ -208,7 +210,7 @@ class Client(_BaseClient):
 
     def consumer(self, topic: str, id: int) -> Consumer:
         """Returns the consumer that has been registered with this id, at its position."""
-        return Consumer(self._transport, topic, id)
+        return Consumer(self._transport, topic, id, self._held)
 
     def reader(
         self, topic: str, partition: int, *, offset: int, **options: Unpack[ReaderOptions]
@@ -244,8 +246,12 @@ class Client(_BaseClient):
         return Feed(self._transport, self._closings, Holders(name))
 
     def close(self) -> None:
-        """Closes the idle connections, and ends watches and readers. Held locks are lost."""
+        """Closes the idle connections, and ends watches and readers. Held locks are lost.
+
+        It confirms the last message of each consumer, unless an exception is on its way.
+        """
         self._closings.record()
+        self._transport.run(self._held.close())
         self._transport.close()
 
     def __enter__(self) -> Self:
@@ -263,6 +269,7 @@ class AsyncClient(_BaseClient):
     ) -> None:
         super().__init__()
         self._transport: AsyncTransport = AsyncTransport(connection_of(bootstrap, options))
+        self._held = HeldMessages(self._transport.connection)
 
     @overload
     def queue(
@@ -361,7 +368,7 @@ class AsyncClient(_BaseClient):
 
     def consumer(self, topic: str, id: int) -> AsyncConsumer:
         """See `Client.consumer`."""
-        return AsyncConsumer(self._transport, topic, id)
+        return AsyncConsumer(self._transport, topic, id, self._held)
 
     def reader(
         self, topic: str, partition: int, *, offset: int, **options: Unpack[ReaderOptions]
@@ -396,6 +403,7 @@ class AsyncClient(_BaseClient):
     async def close(self) -> None:
         """Closes the running event loop's connections, watches and readers. Its locks are lost."""
         self._closings.of_running_loop().record()
+        await self._transport.run(self._held.close())
         await self._transport.close()
 
     async def __aenter__(self) -> Self:

@@ -64,7 +64,9 @@ def connection_of(bootstrap: str | Sequence[str] | None, options: ClientOptions)
     if not addresses:
         raise invalid("use option bootstrap", "it has no address")
     given_ca = options.get("tls_ca")
-    tls_ca = os.fspath(os.environ.get("TRILOG_TLS_CA", "") if given_ca is None else given_ca) or None
+    tls_ca = (
+        os.fspath(os.environ.get("TRILOG_TLS_CA", "") if given_ca is None else given_ca) or None
+    )
     timeout = seconds_of("timeout", options.get("timeout", 30))
     if timeout > MAX_TIMEOUT:
         reason = f"the limit is {MAX_TIMEOUT} seconds, or a repeated request could add a job twice"

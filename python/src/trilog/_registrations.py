@@ -2,10 +2,13 @@
 
 import base64
 import dataclasses
+import re
 
 from . import _redirection
 from ._async_transport import AsyncTransport
 from ._cluster import cluster_of
+from ._errors import TrilogError
+from ._held_messages import Held, HeldMessages
 from ._options import Fields
 from ._records import Message
 from ._requests import Operation, Request, addition, request_id
@@ -40,23 +43,61 @@ class _Registration:
         response = yield from self._send(addition("/producer/produce", fields))
         return Message(text, text.encode(), response["partition"], response["offset"])
 
+    def _unregister(self, role: str) -> Operation[None]:
+        yield from self._send(Request("DELETE", f"/{role}", {f"{role}_id": self.id}))
+
+
+def _lacks_holding(error: TrilogError) -> bool:
+    """Servers at feature level 9 refuse the request, and those of 0.10.0 do not know its fields."""
+    is_unknown = error.code == "invalid_argument" and re.search(r"\b(hold|done)\b", str(error))
+    return error.code == "unsupported_version" or bool(is_unknown)
+
+
+class _Consumer(_Registration):
+    def __init__(
+        self, transport: Transport | AsyncTransport, topic: str, id: int, held: HeldMessages
+    ) -> None:
+        super().__init__(transport, topic, id)
+        self._held = held
+
     def _dequeue(self, partition: int | None) -> Operation[Message | None]:
         fields = {"topic": self.topic, "consumer_id": self.id, **_only(partition)}
-        request = Request("POST", "/consumer/consume", {**fields, **request_id()})
-        response = yield from self._send(request)
+        previous, holds = self._held.of(self.id), True
+        if previous:
+            self._cluster = previous.cluster
+        holding = {**fields, "hold": True, **(previous.done if previous else {})}
+        try:
+            response = yield from self._consume(holding)
+        except TrilogError as error:
+            if not _lacks_holding(error):
+                raise
+            response, holds = (yield from self._consume({**fields, **request_id()})), False
+        self._held.drop(self.id)
         text, exact = response["message"], response.get("message_base64")
         if text is None:
             return None
         value = text.encode() if exact is None else base64.b64decode(exact)
         position = response["partition"], response["offset"]
+        if holds:
+            self._held.hold(Held(self.topic, self.id, *position, self._cluster))
         return Message(text, value, *position, skipped=response.get("skipped", 0))
+
+    def _consume(self, fields: Fields) -> Operation[Fields]:
+        return self._send(Request("POST", "/consumer/consume", fields))
+
+    def _commit(self) -> Operation[None]:
+        if held := self._held.of(self.id):
+            yield from self._held.commit(held)
 
     def _size(self, partition: int | None) -> Operation[int]:
         fields = {"topic": self.topic, "consumer_id": self.id, **_only(partition)}
-        return int((yield from self._send(Request("GET", "/size", fields)))["size"])
+        size = int((yield from self._send(Request("GET", "/size", fields)))["size"])
+        held = self._held.of(self.id)
+        return max(0, size - 1) if held and partition in (None, held.partition) else size
 
     def _unregister(self, role: str) -> Operation[None]:
-        yield from self._send(Request("DELETE", f"/{role}", {f"{role}_id": self.id}))
+        yield from super()._unregister(role)
+        self._held.drop(self.id)
 
 
 class Producer(_Registration):
@@ -75,19 +116,27 @@ class Producer(_Registration):
         self._run(self._unregister("producer"))
 
 
-class Consumer(_Registration):
-    """A registered consumer of one topic, which starts at its first message."""
+class Consumer(_Consumer):
+    """A registered consumer of one topic, which starts at its first message.
 
-    def __init__(self, transport: Transport, topic: str, id: int) -> None:
-        super().__init__(transport, topic, id)
+    A message is confirmed by the next `dequeue`, by `commit`, and when the client is closed or the
+    program ends without an exception. Until then, a program with the same id gets it again.
+    """
+
+    def __init__(self, transport: Transport, topic: str, id: int, held: HeldMessages) -> None:
+        super().__init__(transport, topic, id, held)
         self._run = transport.run
 
     def dequeue(self, *, partition: int | None = None) -> Message | None:
-        """Returns the next message and moves past it, or returns None if there is none."""
+        """Confirms the previous message, and returns the next one, or None if there is none."""
         return self._run(self._dequeue(partition))
 
+    def commit(self) -> None:
+        """Confirms the last message now, so that it is not delivered again."""
+        self._run(self._commit())
+
     def size(self, *, partition: int | None = None) -> int:
-        """Returns the number of messages that are left for this consumer."""
+        """Returns the number of messages that this consumer has not received yet."""
         return self._run(self._size(partition))
 
     def unregister(self) -> None:
@@ -111,16 +160,20 @@ class AsyncProducer(_Registration):
         await self._run(self._unregister("producer"))
 
 
-class AsyncConsumer(_Registration):
+class AsyncConsumer(_Consumer):
     """The asyncio form of `Consumer`."""
 
-    def __init__(self, transport: AsyncTransport, topic: str, id: int) -> None:
-        super().__init__(transport, topic, id)
+    def __init__(self, transport: AsyncTransport, topic: str, id: int, held: HeldMessages) -> None:
+        super().__init__(transport, topic, id, held)
         self._run = transport.run
 
     async def dequeue(self, *, partition: int | None = None) -> Message | None:
         """See `Consumer.dequeue`."""
         return await self._run(self._dequeue(partition))
+
+    async def commit(self) -> None:
+        """See `Consumer.commit`."""
+        await self._run(self._commit())
 
     async def size(self, *, partition: int | None = None) -> int:
         """See `Consumer.size`."""

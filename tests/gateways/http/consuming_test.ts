@@ -363,3 +363,27 @@ Deno.test("the next message costs one partition request, and is correct if anoth
   assertEquals(await consume(api), [null, dequeue], "the partition is known to be empty");
   assertEquals(await consume(api), [null, position], "which costs no step again");
 });
+
+Deno.test("a held message is returned until it is done, and a repeated `done` skips nothing", async () => {
+  const { api, consumer } = await filled(1, 3);
+  const base = { topic: "t", consumer_id: consumer };
+  const consume = async (more: object) =>
+    (await api.done("POST /consumer/consume", { ...base, ...more })).message;
+  const done = (offset: number) => ({ done: { partition: 0, offset } });
+  const hold = true;
+  assertEquals([await consume({ hold }), await consume({ hold })], ["0.0", "0.0"]);
+  for (const _ of [1, 2]) assertEquals(await consume({ hold, ...done(0) }), "0.1");
+  assertEquals([await consume(done(1)), await consume(done(0))], [null, null]);
+  await api.assertFails(400, "invalid_argument", "POST /consumer/consume", { ...base, ...done(3) });
+  assertEquals([await consume({}), await consume({ hold })], ["0.2", null]);
+});
+
+Deno.test("`done` for a message that retention has deleted passes no other message", async () => {
+  const { api, consumer } = await filled(1, 4);
+  const request = { topic: "t", consumer_id: consumer, hold: true };
+  assertEquals((await api.done("POST /consumer/consume", request)).offset, 0);
+  await api.settle(deleteBefore(leaderOf(api), 2));
+  const done = { partition: 0, offset: 0 };
+  const { message, skipped } = await api.done("POST /consumer/consume", { ...request, done });
+  assertEquals([message, skipped], ["0.2", 1]);
+});

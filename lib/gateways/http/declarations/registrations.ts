@@ -8,8 +8,8 @@ import {
   topicField,
   withAlias,
 } from "../schema/declaration.ts";
-import { optional, required } from "../schema/object_schema.ts";
-import { map, nullable, text, whole } from "../schema/schema.ts";
+import { object, optional, required } from "../schema/object_schema.ts";
+import { flag, map, nullable, text, whole } from "../schema/schema.ts";
 import { deliveredValue, requestId } from "./messages.ts";
 import { BY_REQUEST_ID, deduplicatedBy, fencedBy, READ } from "../../../base/requests/effects.ts";
 
@@ -22,7 +22,17 @@ const partition = optional(whole, "The only partition to use.");
 const partitionCount = required(whole, "The number of partitions of the topic.");
 
 const consume = {
-  takes: { topic, consumer_id: consumerId, partition, request_id: requestId },
+  takes: {
+    topic,
+    consumer_id: consumerId,
+    partition,
+    request_id: requestId,
+    hold: optional(flag, "Whether the consumer stays at the returned message until it is `done`."),
+    done: optional(
+      object("DoneMessage", { partition: partitionField, offset: offsetField }),
+      "A held message that the consumer first moves past. Without `hold`, no message is returned.",
+    ),
+  },
   answers: {
     message: required(nullable(text), "The message, or null if there is none."),
     partition: required(nullable(whole), partitionField.description),

@@ -1,0 +1,82 @@
+/**
+ * A consumer that must not lose a message reads it without advancing, and confirms it later. Both
+ * steps can be repeated, so they need neither request ids nor sequence numbers.
+ */
+
+import { toTrilogError, TrilogError } from "../../base/errors.ts";
+import { hasNoGaps, rangeForDequeue } from "../../broker/fetch/readable_offsets.ts";
+import type {
+  CommittedOffsetHandler,
+  CommittedOffsets,
+} from "../../broker/links/committed_offsets.ts";
+import type { ServedPartition } from "../../broker/served_partition.ts";
+import { dequeueResponse } from "../../partition/commands.ts";
+import { boundsOf } from "../../partition/offsets/offset_bounds.ts";
+import type { confirmMethod, holdMethod } from "../../protocol/registrations/broker_methods.ts";
+import { valueAt } from "./message_values.ts";
+
+export const hold: CommittedOffsetHandler<typeof holdMethod> = async (
+  partition,
+  { consumer },
+  committedOffsets,
+) => {
+  requireServed(partition);
+  const position = await committedOffsets.lookUp(partition, consumer);
+  const range = await rangeForDequeue(partition, () => Promise.resolve(position));
+  const next = position.next ?? range.startOffset;
+  // An `--until-done` topic keeps messages only for the consumers that have a position.
+  if (position.next === null) await pass(partition, committedOffsets, consumer, next, next);
+  const offset = boundsOf(range).locate(next)?.baseOffset ?? null;
+  if (offset === null) return { offset, value: null, skipped: 0 };
+  if (partition.budget.isExhausted) await partition.budget.waitForCapacity();
+  const value = heldValue(partition, offset);
+  return { offset, value, skipped: hasNoGaps(partition) ? offset - next : 0 };
+};
+
+export const confirm: CommittedOffsetHandler<typeof confirmMethod> = async (
+  partition,
+  { consumer, offset },
+  committedOffsets,
+) => {
+  requireServed(partition);
+  const { next } = await committedOffsets.lookUp(partition, consumer);
+  if (offset >= partition.machine.stableOffset) {
+    const reason = "the partition has no such message yet";
+    const message = `Cannot confirm offset ${offset} of ${partition.label}: ${reason}`;
+    throw new TrilogError("invalid_argument", message);
+  }
+  if ((next ?? 0) <= offset) await pass(partition, committedOffsets, consumer, offset, offset + 1);
+  return {};
+};
+
+function requireServed(partition: ServedPartition): void {
+  partition.requireLeader("consume from");
+  partition.requireOpen("consume from");
+}
+
+/**
+ * Dequeues as if the partition had only the offsets from `startOffset` up to `endOffset`. That moves
+ * the consumer to `endOffset`, unless it is already beyond it.
+ */
+async function pass(
+  partition: ServedPartition,
+  committedOffsets: CommittedOffsets,
+  consumer: number,
+  startOffset: number,
+  endOffset: number,
+): Promise<void> {
+  const command = { kind: "dequeue", consumer, requestId: null, turn: null } as const;
+  const offsets = { startOffset, endOffset, missing: [] };
+  dequeueResponse.decode(await committedOffsets.changeWithin(partition, command, offsets));
+}
+
+/** If the message has just been deleted, a retry finds the next one. */
+function heldValue(partition: ServedPartition, offset: number): Uint8Array | null {
+  try {
+    return valueAt(partition, offset);
+  } catch (thrown) {
+    const { code, message } = toTrilogError(thrown);
+    if (code !== "offset_out_of_range") throw thrown;
+    throw new TrilogError("unavailable", message, { cause: thrown });
+  }
+}
