@@ -318,6 +318,10 @@ const CONSUMER_GROUP_METRICS = {
     "Age of the oldest message that the group has not consumed.",
     ...GROUP_PARTITION,
   ),
+  trilog_group_retains_messages: gauge(
+    "1 if an `--until-done` topic keeps messages that the group has not consumed.",
+    ...GROUP_PARTITION,
+  ),
   trilog_group_beyond_end: gauge(
     "New messages that the group will skip because its offset is beyond the end of the partition.",
     ...GROUP_PARTITION,

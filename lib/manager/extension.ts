@@ -7,7 +7,7 @@ import type { GatedContext } from "./gate.ts";
 export interface ExtensionContext extends GatedContext {
   /** The client for the coordinator partitions, or null if this manager has none. */
   readonly coordinatorPartitions: CoordinatorAccess | null;
-  readonly groupRetentionMs: number;
+  readonly groupRetentionMs: number | null;
   /** Limits the rate of the manager's expensive responses about the whole cluster. */
   readonly responseThrottle: ResponseThrottle;
 }

@@ -5,7 +5,7 @@
  */
 
 import * as t from "../base/encoding/codec.ts";
-import { EVENT_IDS_LEVEL } from "../base/levels.ts";
+import { EVENT_IDS_LEVEL, LASTING_GROUPS_LEVEL } from "../base/levels.ts";
 import { method, partitionFields, readMethod, type ResponseOf } from "./method.ts";
 import { FORWARDED, harmlessBecause, unprotected } from "../base/requests/effects.ts";
 
@@ -261,5 +261,7 @@ export const groupsImportedMethod = method(
   {
     /** How long a group is kept after its last member has left. 0 means forever. */
     retentionMs: t.whole,
+    /** Whether the operator has given no time, so that only the groups of Kafka's clients expire. */
+    isDefault: t.since(LASTING_GROUPS_LEVEL, t.flag, false),
   },
 );

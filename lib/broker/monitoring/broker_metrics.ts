@@ -183,6 +183,9 @@ function partitionFamilies(
       gauges.add("trilog_group_lag", groupLabels, lag);
       const lagMs = lag === 0 ? 0 : ageMsAt(unread);
       if (lagMs !== null) gauges.add("trilog_group_lag_seconds", groupLabels, lagMs / 1_000);
+      if (lag > 0 && partition.isUntilDone()) {
+        gauges.add("trilog_group_retains_messages", groupLabels, 1);
+      }
       const beyond = beyondEnd(offset ?? 0, endOffset);
       if (beyond > 0) gauges.add("trilog_group_beyond_end", groupLabels, beyond);
       const losses = lossesAhead(partition.lostRanges, offset ?? startOffset);

@@ -109,7 +109,11 @@ export class ClassicGroupCoordinator {
     });
     // Only brokers may call these methods. They check the permissions of their clients themselves.
     const serveBrokers: ServeGroups = (method, run) => serve(method, run, "peers");
-    serveBrokers(joinKafkaGroupMethod, (request, call) => this.join(request, call));
+    serveBrokers(
+      joinKafkaGroupMethod,
+      (request, call) =>
+        options.nativeGroups().expiry.withRoomFor(request.group, () => this.join(request, call)),
+    );
     serveBrokers(syncKafkaGroupMethod, (request, call) => this.sync(request, call));
     serveBrokers(kafkaHeartbeatMethod, (request, call) => this.heartbeat(request, call));
     serveBrokers(leaveKafkaGroupMethod, (request) => this.leave(request));

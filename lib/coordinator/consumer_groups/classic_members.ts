@@ -22,6 +22,7 @@ import type {
 import { joinedMember, refusedJoin, WAITING_TO_JOIN } from "./classic_joins.ts";
 import { chosenProtocol, sameAs, sizeOf } from "./classic_rebalance.ts";
 import type { GroupContext } from "./context.ts";
+import type { GroupExpiry } from "./group_expiry.ts";
 import { MEMBER_BYTES } from "./group_memory.ts";
 import { leaveMembers } from "../../manager/metadata/groups/group_batches.ts";
 import {
@@ -39,6 +40,7 @@ import type {
 
 /** The sessions and the memory limit that classic members share with the group's other members. */
 export interface SharedMembership {
+  readonly expiry: Pick<GroupExpiry, "withRoomFor">;
   recordHeartbeat(group: string, member: string, host: string): void;
   hasCapacity(group: string, addedBytes: number): boolean;
 }

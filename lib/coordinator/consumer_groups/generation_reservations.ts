@@ -50,7 +50,8 @@ export class GenerationReservations {
     // and a retry merely reserves another generation.
     const requestId = isOfBroker ? "" : request.requestId;
     this.inFlight.add(request);
-    const reserved = await leadership.run(reserveGeneration, request, requestId, call)
+    const fields = { ...request, isKafkaCommit: isForCommit };
+    const reserved = await leadership.run(reserveGeneration, fields, requestId, call)
       .finally(() => this.inFlight.delete(request));
     const group = machine.state.groups.get(request.group);
     if (isForCommit && group?.generation === reserved.generation) this.forCommits.add(group);

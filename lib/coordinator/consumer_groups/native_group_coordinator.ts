@@ -56,15 +56,14 @@ import {
 } from "../../manager/metadata/groups/group_records.ts";
 import { sizeOf as classicSizeOf } from "./classic_rebalance.ts";
 import { GenerationReservations } from "./generation_reservations.ts";
+import { GroupExpiry, type GroupRetention } from "./group_expiry.ts";
 import { GroupLiveness } from "./group_liveness.ts";
 import { GroupMemory, MEMBER_BYTES } from "./group_memory.ts";
 import { AssignmentChanges } from "./group_notifications.ts";
 import {
   deletedOffsets,
   deleteGroup,
-  expireGroups,
   inventedClaims,
-  isExpired,
 } from "../../manager/metadata/groups/group_removal.ts";
 import {
   assignmentView,
@@ -89,8 +88,7 @@ export interface NativeGroupCoordinatorOptions extends GroupContext {
   readonly requireConsume: (call: Call, topic: string) => void;
   readonly mayConsume: (call: Call, topic: string) => boolean;
   readonly responseThrottle: ResponseThrottle;
-  /** Returns how long a group is kept after its last member has left. 0 means forever. */
-  readonly groupRetentionMs: () => number;
+  readonly groupRetention: () => GroupRetention;
   /** The times of the last heartbeats of the members of classic Kafka groups. */
   readonly kafkaMembers: Pick<GroupLiveness, "lastHeartbeatMs">;
 }
@@ -101,17 +99,13 @@ type Heartbeat = Omit<GroupHeartbeatRequest, "released">;
 /** The interval at which the coordinator checks for expired sessions and changed topics. */
 const CHECK_INTERVAL_MS = 250;
 /**
- * A new leader deletes no expired group for this long. If its clock were ahead, it would delete
- * every group that happens to be empty, and the delay gives an operator time to correct the clock.
- */
-const EXPIRY_GRACE_MS = 3_600_000;
-/**
  * The limit on the total size of the joins in flight. The memory limit for groups counts a member
  * only after its join is stored.
  */
 const MAX_JOINING_BYTES = limits.groupsBytes / 4;
 
 export class NativeGroupCoordinator {
+  readonly expiry: GroupExpiry;
   private readonly liveness = new GroupLiveness(CHECK_INTERVAL_MS);
   /** The heartbeats that are waiting for a new assignment. */
   private readonly changes: ChangeNotifier;
@@ -132,8 +126,6 @@ export class NativeGroupCoordinator {
   private readonly checkTimer: PeriodicTask;
   /** Runs at most one command at a time for expired sessions, changed topics or expired groups. */
   private readonly backgroundTask: BackgroundTasks;
-  private lastExpiryCheckMs = -Infinity;
-  private leadershipChangedMs = -Infinity;
 
   constructor(private readonly options: NativeGroupCoordinatorOptions) {
     this.memory = new GroupMemory<ConsumerGroup>(
@@ -155,7 +147,11 @@ export class NativeGroupCoordinator {
       () => 20,
       (releases) => leadership.run(releaseMany, { releases }),
     );
-    this.reservations = new GenerationReservations(options, options.groupRetentionMs);
+    this.reservations = new GenerationReservations(
+      options,
+      () => options.groupRetention().retentionMs,
+    );
+    this.expiry = new GroupExpiry(options, options.groupRetention, this.reservations);
     this.backgroundTask = new BackgroundTasks(options.logger, "cannot maintain consumer groups");
     this.changes = new ChangeNotifier(clock);
     // The listeners run once per event-loop turn, because each scans all groups and one log entry
@@ -165,7 +161,6 @@ export class NativeGroupCoordinator {
     );
     machine.onGroups(oncePerTurn(clock, () => this.changes.notify()));
     leadership.onChange(() => {
-      this.leadershipChangedMs = clock.monotonicMs();
       this.liveness.reset();
       this.assignmentChanges.reset();
       this.changes.release();
@@ -208,7 +203,10 @@ export class NativeGroupCoordinator {
       await leadership.awaitCurrentUsers(call);
       requireConsume(call, request.topic);
       await refreshTopics([request.topic]);
-      return await this.reservations.reserve(request, call);
+      return await this.expiry.withRoomFor(
+        request.group,
+        () => this.reservations.reserve(request, call),
+      );
     });
     serve(deleteGroupMethod, async (request, call) => {
       await leadership.barrier(call);
@@ -289,7 +287,10 @@ export class NativeGroupCoordinator {
     await this.options.refreshTopics(request.topics);
     const { returning, exclusive = false, ...fields } = request;
     if (this.needsUpgrade(group)) await this.upgrade(request, call);
-    const refusal = await this.joins.add({ fields, returning, exclusive });
+    const refusal = await this.expiry.withRoomFor(
+      group,
+      () => this.joins.add({ fields, returning, exclusive }),
+    );
     if (refusal !== null && this.needsUpgrade(group)) {
       const reason = "it has just become a classic group; try again";
       throw new TrilogError("unavailable", `Cannot join group ${group}: ${reason}`);
@@ -547,8 +548,10 @@ export class NativeGroupCoordinator {
       return;
     }
     const unbalanced = this.nextUnbalanced();
-    if (unbalanced.length === 0) this.expire();
-    else this.backgroundTask.start(() => leadership.run(rebalanceGroups, { groups: unbalanced }));
+    const task = unbalanced.length === 0
+      ? this.expiry.dueDeletion()
+      : () => leadership.run(rebalanceGroups, { groups: unbalanced });
+    if (task !== null) this.backgroundTask.start(task);
   }
 
   /**
@@ -578,37 +581,6 @@ export class NativeGroupCoordinator {
     if (!isBalanced(state, group)) return false;
     this.balancedAtVersion.set(group, state.placementVersion);
     return true;
-  }
-
-  /**
-   * Deletes the groups that have been empty for longer than the retention time. It runs at most
-   * every ten seconds.
-   */
-  private expire(): void {
-    const { machine: { state }, clock, logger, leadership } = this.options;
-    const retentionMs = this.options.groupRetentionMs();
-    const nowMs = clock.monotonicMs();
-    if (nowMs - this.lastExpiryCheckMs < 10_000) return;
-    this.lastExpiryCheckMs = nowMs;
-    if (nowMs - this.leadershipChangedMs < Math.min(EXPIRY_GRACE_MS, retentionMs)) return;
-    const logTimeMs = leadership.logTimeMs();
-    const wallMs = clock.wallMs() as number;
-    // If the clock of an earlier leader was ahead, the log's timestamps remain ahead of the wall
-    // clock.
-    const currentTimeFor = (changedAtMs: number) =>
-      changedAtMs > wallMs ? logTimeMs : Math.min(logTimeMs, wallMs);
-    const expired = [...state.groups.values()]
-      .filter((group) => {
-        const changedAtMs = leadership.corrected(group.changedAtMs);
-        const timeMs = currentTimeFor(changedAtMs) - this.reservations.reuseMsOf(group);
-        return isExpired(state, { ...group, changedAtMs }, retentionMs, timeMs);
-      })
-      .map(({ name: group, generation }) => ({ group, generation }));
-    if (expired.length === 0) return;
-    logger.info("deleting consumer groups that have had no members for too long", {
-      groups: expired.map(({ group }) => group).join(","),
-    });
-    this.backgroundTask.start(() => leadership.run(expireGroups, { groups: expired, retentionMs }));
   }
 }
 

@@ -138,15 +138,16 @@ export function refuseUnsupported<Fields>(
 
 /**
  * Encodes a command for the log. A command with a request id takes effect only once, even if it is
- * proposed twice.
+ * proposed twice. The fields of feature levels above `level` are left out.
  */
 export function encodeCommand<Fields>(
   command: Pick<Command<Fields, unknown>, "name" | "fields">,
   fields: Fields,
   requestId = "",
   actor: Actor | null = null,
+  level = Infinity,
 ): Uint8Array {
-  const parts = [requestId, command.name, command.fields.encode(fields)];
+  const parts = [requestId, command.name, command.fields.encode(fields, level)];
   return packStandard(actor === null ? parts : [...parts, actorCodec.encode(actor)]);
 }
 

@@ -124,6 +124,8 @@ export interface ReplicaLag {
 /** The lag of a consumer group in one partition. */
 export interface PartitionLag extends Omit<GroupLag, "trend"> {
   readonly partition: string;
+  /** Whether the topic keeps the messages until the group has consumed them. */
+  readonly isRetained?: true;
 }
 
 /**

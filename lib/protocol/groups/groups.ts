@@ -87,7 +87,8 @@ export const joinGroupMethod = withConclusive(
       instance: t.nullable(t.name),
       /**
        * If true, the join is refused with `fenced` unless the previous member with the instance id is
-       * suspended (KIP-848). Otherwise the join replaces even a running member.
+       * suspended (KIP-848). Otherwise the join replaces even a running member. It also marks a
+       * join as one of Kafka's, so the gateway sets it without an instance id too.
        */
       exclusive: t.since(STATIC_MEMBERS_LEVEL, t.flag, false),
     }, groupGeneration),

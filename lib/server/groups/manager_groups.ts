@@ -7,6 +7,7 @@
 import { ResponseThrottle } from "../../base/load/response_throttle.ts";
 import { NativeGroupCoordinator } from "../../coordinator/consumer_groups/native_group_coordinator.ts";
 import { ClassicGroupCoordinator } from "../../coordinator/consumer_groups/classic_group_coordinator.ts";
+import { groupRetentionOf } from "../../coordinator/consumer_groups/group_expiry.ts";
 import type { ExtensionContext } from "../../manager/extension.ts";
 import { serveGroupExport } from "../migrations/group_export.ts";
 import { GroupForwarder } from "./group_forwarding.ts";
@@ -32,7 +33,7 @@ export class ManagerGroups {
       requireConsume: (call, topic) => gate.require(call, "consume", topic),
       mayConsume: (call, topic) => gate.allows(call, "consume", topic),
       responseThrottle,
-      groupRetentionMs: () => groupRetentionMs,
+      groupRetention: () => groupRetentionOf(groupRetentionMs),
       kafkaMembers: this.kafkaGroups.liveness,
     });
   }

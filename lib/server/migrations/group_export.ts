@@ -5,6 +5,7 @@
 
 import { batched } from "../../base/collections/batched.ts";
 import { coordinatorPartitionOf } from "../../client/connection/coordinators.ts";
+import { groupRetentionOf } from "../../coordinator/consumer_groups/group_expiry.ts";
 import { GENERATIONS } from "../../manager/metadata/groups/groups.ts";
 import {
   encodeGroupForImport,
@@ -25,7 +26,7 @@ const CHUNK_BYTES = 256 * 1024;
 const MAX_GROUPS_PER_DELETE = 1_000;
 
 export function serveGroupExport(context: ExtensionContext): void {
-  const { rpc, leadership, machine, groupRetentionMs: retentionMs } = context;
+  const { rpc, leadership, machine, groupRetentionMs } = context;
   // Each barrier follows the raise of the level, after which no manager changes a group.
   serve(rpc, exportGroupsMethod, async ({ coordinatorPartition, after }) => {
     await leadership.barrier();
@@ -39,7 +40,7 @@ export function serveGroupExport(context: ExtensionContext): void {
     for (const groups of batched(names, () => 1, MAX_GROUPS_PER_DELETE)) {
       await leadership.run(forgetGroups, { groups });
     }
-    return { retentionMs };
+    return groupRetentionOf(groupRetentionMs);
   }, "peers");
 }
 

@@ -14,13 +14,17 @@ async function filledCluster(): Promise<GroupCluster> {
   return cluster;
 }
 
-async function lags({ time, client }: GroupCluster): Promise<string[]> {
+async function partitionLags({ time, client }: GroupCluster) {
   const responses = await time.settle(Promise.all(
     time.deployment.brokers.map(({ address }) =>
       client.askServer(address, metricsMethod, { asker: "test" }, 10_000)
     ),
   ));
-  return responses.flatMap(({ families }) => lagsIn(families))
+  return responses.flatMap(({ families }) => lagsIn(families));
+}
+
+async function lags(cluster: GroupCluster): Promise<string[]> {
+  return (await partitionLags(cluster))
     .map(({ topic, partition, messages }) => `${topic}/${partition}: ${messages}`).sort();
 }
 
@@ -145,4 +149,17 @@ Deno.test("a group without members can be described after one of its topics was 
   );
   const progress = await time.settle(groupProgress(client, description));
   assertEquals(progress.map(({ topic }) => topic), ["u"]);
+});
+
+Deno.test("a lag says whether the topic keeps its messages for the group", async () => {
+  const cluster = await filledCluster();
+  const { time, client } = cluster;
+  const consumer = client.consumer("g", ["t"], { autoCommit: false });
+  await time.settle(consumer.next().then(() => consumer.stop()));
+  for (const untilDone of [false, true]) {
+    await time.settle(client.alterTopic("t", { untilDone }));
+    await time.run(2_000);
+    const retained = (await partitionLags(cluster)).filter(({ isRetained }) => isRetained);
+    assertEquals(retained.length, untilDone ? 3 : 0);
+  }
 });

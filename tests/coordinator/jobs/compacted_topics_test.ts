@@ -30,7 +30,7 @@ Deno.test("no topic becomes both compacted and until-done, and no queue reads a 
     }, 5_000));
     await refused(client.jobs("readers").configure({ topics: ["mail", "table"] }));
     await refused(client.queue("table").add(1, { key: "a" }));
-    const worker = client.work("workers", ["table"]);
+    const worker = client.work("table", { group: "workers" });
     await refused(worker.next());
     await worker.stop();
     assertEquals(await client.jobGroups(), []);

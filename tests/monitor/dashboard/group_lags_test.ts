@@ -6,6 +6,7 @@ import { GroupLags } from "../../../lib/monitor/dashboard/group_lags.ts";
 import { evidenceOf, type GroupLag } from "../../../lib/monitor/explain/evidence.ts";
 import {
   explainLags,
+  explainRetainedMessages,
   lagsIn,
   lagsOfActiveGroups,
 } from "../../../lib/monitor/explain/findings/lagging.ts";
@@ -52,4 +53,15 @@ Deno.test("a group is suspect only if it has members, has lagged for long and is
   assertStringIncludes(command!, "trilog group describe billing --bootstrap ");
   assertEquals([found({ trend: "shrinks" }), found({ waitedMs: 5_000 })], [[], []]);
   assertEquals(lagsOfActiveGroups([lag({})], [{ name: "billing", members: 0 }]), []);
+});
+
+Deno.test("a group is named when an until-done topic has kept its messages for a day", () => {
+  const found = (seconds: number, isUntilDone: boolean) => {
+    const [lag, age] = families("0", 5, seconds);
+    const retains = isUntilDone ? [{ ...lag, name: "trilog_group_retains_messages" }] : [];
+    const contacts = new Map([["b1", { failure: null, lags: lagsIn([lag, age, ...retains]) }]]);
+    return explainRetainedMessages(evidenceOf(cluster(), { contacts })).map(({ text }) => text);
+  };
+  assertEquals(found(86_400, true), ["Group billing keeps orders from deleting 5 messages"]);
+  assertEquals([found(86_399, true), found(86_400, false)], [[], []]);
 });

@@ -15,6 +15,7 @@ import {
   joinFields,
   PartitionCounter,
   rebalance,
+  recordProtocol,
   release,
   releaseFields,
 } from "./groups.ts";
@@ -34,7 +35,8 @@ const joining = t.record({
   returning: t.flag,
   /**
    * Whether the join is refused if another member has the same instance id and is not suspended. A
-   * static member is suspended when it stops without leaving the group.
+   * static member is suspended when it stops without leaving the group. All of Kafka's clients set it,
+   * and no others do.
    */
   exclusive: t.since(STATIC_MEMBERS_LEVEL, t.flag, false),
 });
@@ -75,6 +77,7 @@ export const joinMembers = command({
       if (members.length === 0) continue;
       try {
         batch.commit();
+        recordProtocol(state, name, joins[members.at(-1)!].exclusive, context);
       } catch (thrown) {
         for (const index of members) refuse(index, thrown);
       }

@@ -35,6 +35,7 @@ import {
   JoinBatch,
   PartitionCounter,
   rebalance,
+  recordProtocol,
   refuseTopicCount,
   release,
 } from "./groups.ts";
@@ -160,7 +161,8 @@ export const joinClassicMember = command({
   since: GROUP_MIGRATION_LEVEL,
   fields: t.record({ group: t.name, isNew: t.flag, joined: joinedKafkaMember, protocol: t.text }),
   answer: done,
-  apply(state: GroupsState, { group: name, isNew, joined, protocol }, { timeMs }) {
+  apply(state: GroupsState, { group: name, isNew, joined, protocol }, context) {
+    const { timeMs } = context;
     const before = state.groups.get(name);
     if (!before?.members.some(({ id }) => isNew || id === joined.id)) return { done: false };
     const { id, sessionTimeoutMs, ...fields } = memberFieldsOf({ joined, protocol });
@@ -183,6 +185,7 @@ export const joinClassicMember = command({
       member.id === id ? { ...member, sessionTimeoutMs, classic } : member
     );
     state.groups.set(name, { ...group, generation, members });
+    recordProtocol(state, name, true, context);
     return { done: true };
   },
 });

@@ -5,6 +5,7 @@
 
 import * as t from "../../../base/encoding/codec.ts";
 import { GROUP_MIGRATION_LEVEL, STATIC_MEMBERS_LEVEL } from "../../../base/stored_levels.ts";
+import { LASTING_GROUPS_LEVEL } from "../../../base/levels.ts";
 import { pack, unpack } from "../../../base/encoding/msgpack.ts";
 import { storedLogTime } from "../../../base/time/time_kinds.ts";
 import { strategy } from "../../../protocol/groups/groups.ts";
@@ -111,7 +112,11 @@ export const groupFields = {
   /** The log timestamp of the last change. */
   changedAtMs: storedLogTime,
 };
-export const groupCodec = t.record(groupFields);
+export const groupCodec = t.record({
+  ...groupFields,
+  /** Whether the last join or commit came through Kafka's protocol, so that the group expires. */
+  isKafka: t.since(LASTING_GROUPS_LEVEL, t.flag, false),
+});
 export type ConsumerGroup = t.Decoded<typeof groupCodec>;
 
 export const kafkaGroupCodec = t.record({

@@ -9,6 +9,7 @@
 
 import * as t from "../../../base/encoding/codec.ts";
 import { GROUP_TOPICS_LEVEL, STATIC_MEMBERS_LEVEL } from "../../../base/stored_levels.ts";
+import { type HasFeatureLevel, LASTING_GROUPS_LEVEL, levelOf } from "../../../base/levels.ts";
 import { limits } from "../../../base/limits.ts";
 import { assign } from "./assign.ts";
 import {
@@ -334,13 +335,19 @@ export const rebalanceGroups = command({
 export const reserveGeneration = command({
   name: "groups.reserve",
   audit: ({ group, topic }) => `reset group ${group} in topic ${topic}`,
-  fields: reserveGenerationMethod.fields,
+  fields: t.record({
+    group: t.name,
+    topic: t.name,
+    isKafkaCommit: t.since(LASTING_GROUPS_LEVEL, t.flag, false),
+  }),
   answer: reserveGenerationMethod.answer,
-  apply(state: GroupsState, { group: groupName, topic }, { timeMs }) {
+  apply(state: GroupsState, { group: groupName, topic, isKafkaCommit }, context) {
+    const { timeMs } = context;
     const group = state.groups.get(groupName) ?? newGroup(state, groupName, timeMs);
     requireEmpty(state, "reset_group", groupName);
     const topics = [...new Set([...group.topics, topic])].sort();
     const { generation } = rebalance(state, { ...group, topics }, timeMs);
+    if (isKafkaCommit) recordProtocol(state, groupName, true, context);
     return { generation, born: state.groups.get(groupName)!.born };
   },
 });
@@ -454,7 +461,20 @@ export function newGroup(state: GroupsState, groupName: string, timeMs: number):
     partitions: [],
     createdAtMs: timeMs,
     changedAtMs: timeMs,
+    isKafka: false,
   };
+}
+
+/** Records through which protocol a stored group was joined or has committed. */
+export function recordProtocol(
+  { groups }: GroupsState,
+  name: string,
+  isKafka: boolean,
+  context: HasFeatureLevel,
+): void {
+  const group = groups.get(name)!;
+  if (levelOf(context) < LASTING_GROUPS_LEVEL || group.isKafka === isKafka) return;
+  groups.set(name, { ...group, isKafka });
 }
 
 function refuseTooMany(state: GroupsState, groupName: string): void {

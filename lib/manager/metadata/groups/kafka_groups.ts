@@ -45,7 +45,7 @@ import { EMPTY_BYTES } from "../../../base/encoding/bytes.ts";
 import { leaderDecision } from "../command.ts";
 import { type JoinedKafkaMember, joinedKafkaMember } from "./group_records.ts";
 import type { GroupsState } from "./group_state.ts";
-import { newGroup, rebalance } from "./groups.ts";
+import { newGroup, rebalance, recordProtocol } from "./groups.ts";
 import { assignedPartitions } from "../../../protocol/groups/kafka_assignment.ts";
 import { refusal } from "../../../base/refusals/refusal.ts";
 
@@ -67,12 +67,14 @@ export const formKafkaGroup = leaderDecision({
   }),
   answer: done,
   otherwise: notDone,
-  apply(state: GroupsState, { group: name, members, ...chosen }, { timeMs }) {
+  apply(state: GroupsState, { group: name, members, ...chosen }, context) {
+    const { timeMs } = context;
     const group = state.groups.get(name) ?? newGroup(state, name, timeMs);
     if (group.members.length > 0) {
       throw refusal("group_is_native", { group: name });
     }
     rebalance(state, group, timeMs);
+    recordProtocol(state, name, true, context);
     state.kafkaGroups.set(name, {
       name,
       ...chosen,

@@ -33,7 +33,11 @@ export const levelOneGroupSections: readonly Section[] = [
     all: (state) => sortedValues(state.groups),
     add: (state, group) => state.groups.set(group.name, group),
     decodeVersion1: (saved, description) =>
-      t.list(version1GroupCodec).decode(saved, description).map((group) => ({ ...group, born: 0 })),
+      t.list(version1GroupCodec).decode(saved, description).map((group) => ({
+        ...group,
+        born: 0,
+        isKafka: false,
+      })),
   }),
   recordSection("kafka_groups", kafkaGroupCodec, "name", (state) => state.kafkaGroups),
 ];

@@ -5,6 +5,7 @@ import type { FindingDefinitions } from "../../../consensus/diagnosis/definition
 
 const BACKLOG_MESSAGES = 1_000;
 const BEHIND_SECONDS = 60;
+const DAY_SECONDS = 86_400;
 
 export const CONSUMER_GROUP_FINDINGS = {
   consumers_backlog: {
@@ -28,6 +29,11 @@ export const CONSUMER_GROUP_FINDINGS = {
     level: "suspect",
     meaning: `A consumer group with members is ${BEHIND_SECONDS} s behind, and is not catching up.`,
     threshold: BEHIND_SECONDS,
+  },
+  consumers_retain_messages: {
+    level: "warning",
+    meaning: "An `--until-done` topic has kept a message for a consumer group for a day.",
+    threshold: DAY_SECONDS,
   },
   consumers_skip_messages: {
     level: "suspect",

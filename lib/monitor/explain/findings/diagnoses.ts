@@ -14,7 +14,7 @@ import { explainLinks, explainSlowDisks } from "./fitness_findings.ts";
 import { explainSecondReplicas } from "./second_replica_findings.ts";
 import { explainOverloads } from "./overload_findings.ts";
 import { explainJobs } from "./job_findings.ts";
-import { explainBacklogs, explainLags } from "./lagging.ts";
+import { explainBacklogs, explainLags, explainRetainedMessages } from "./lagging.ts";
 import { explainLogs } from "./log_findings.ts";
 import { explainGroups } from "./missed_messages.ts";
 import { explainClocks, explainSchedules } from "./time_findings.ts";
@@ -51,6 +51,7 @@ const TOPIC_DIAGNOSES: readonly ((evidence: Evidence, topic?: string) => Finding
   explainGroups,
   explainLags,
   explainBacklogs,
+  explainRetainedMessages,
   explainSchedules,
   explainBlockedCompactions,
   (evidence, topic) => explainJobs(evidence, { topic }),

@@ -48,12 +48,16 @@ export function lagsIn(families: readonly MetricFamily[]): PartitionLag[] {
   const lagSeconds = new Map(
     samples("trilog_group_lag_seconds").map(({ labels, value }) => [keyOf(labels), value]),
   );
+  const retained = new Set(
+    samples("trilog_group_retains_messages").map(({ labels }) => keyOf(labels)),
+  );
   return samples("trilog_group_lag").map(({ labels, value }) => ({
     group: labelOf(labels, "group"),
     topic: labelOf(labels, "topic"),
     partition: labelOf(labels, "partition"),
     messages: value,
     waitedMs: value === 0 ? 0 : (lagSeconds.get(keyOf(labels)) ?? NaN) * 1_000 || null,
+    ...retained.has(keyOf(labels)) && { isRetained: true },
   }));
 }
 
@@ -141,4 +145,29 @@ export function explainBacklogs(
       command: clientCommand(status, `group describe ${argumentWord(displayGroupName(group))}`),
     }];
   });
+}
+
+/** Warns of the groups that keep an `--until-done` topic from shrinking, because none expires. */
+export function explainRetainedMessages(
+  { contacts, status, ageMs }: Evidence,
+  onlyTopic?: string,
+): Finding[] {
+  const all = [...contacts.values()].flatMap(({ lags = [] }) => lags);
+  return lagsByTopic(
+    all.filter(({ isRetained, topic }) => isRetained && topic === (onlyTopic ?? topic)),
+  )
+    .filter(({ waitedMs }) =>
+      (waitedMs ?? 0) >= FINDINGS.consumers_retain_messages.threshold * 1_000
+    )
+    .map(({ group, topic, messages, waitedMs }) => ({
+      ...codeAndLevel("consumers_retain_messages"),
+      subject: topic,
+      text: `Group ${displayGroupName(group)} keeps ${topic} from deleting ${
+        counted(messages, "message")
+      }`,
+      fact: `the oldest that it has not consumed has waited ${roundedDuration(waitedMs!)}`,
+      ageMs,
+      advice: "Start its consumers, or delete the group if it is no longer used",
+      command: clientCommand(status, `group describe ${argumentWord(displayGroupName(group))}`),
+    }));
 }

@@ -54,7 +54,7 @@ export interface DeploymentOptions extends Omit<WorldOptions, "faultsMs" | "faul
   readonly diskMarginBytes?: number;
   readonly retentionEveryMs: number;
   /** The time after which a consumer group without members is deleted. By default it never is. */
-  readonly groupRetentionMs?: number;
+  readonly groupRetentionMs?: number | null;
   /** Whether the managers have `--start-closed` at their next start. */
   startsClosed?: boolean;
   /** The limits that differ from those of real servers. All servers get the same values. */
