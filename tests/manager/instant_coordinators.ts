@@ -119,6 +119,7 @@ export class InstantCoordinators implements CoordinatorAccess {
       machine,
       coordinatorPartition: number,
       epoch: 1,
+      level: () => HIGHEST_LEVEL,
       term,
       isOver: () => this.coordinatorPartitions.get(number) !== coordinatorPartition,
       logTimeMs: () => fixture.clock.wallMs() + fixture.logTimeAheadMs,
