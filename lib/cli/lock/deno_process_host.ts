@@ -53,18 +53,13 @@ export class DenoProcessHost implements ProcessHost {
     this.running.add(pid);
     // Ctrl-Z is ignored, because it would stop the renewals but not the command.
     if (SYSTEM_HAS.signals) this.listen("SIGTSTP", () => {});
-    let wasKilled = false;
-    const exited = status.then(({ code, signal }) => {
-      wasKilled = signal !== null;
+    const exited = status.then(({ code }) => {
       this.running.delete(pid);
       this.reaper?.reap();
       return code;
     });
     return {
       exited,
-      get wasKilled() {
-        return wasKilled;
-      },
       get hasProcesses() {
         return tree.hasProcesses;
       },

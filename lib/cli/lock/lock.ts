@@ -188,8 +188,8 @@ class LockedCommand {
       await endGroup(group, lock, ttl, clock);
       return STATUSES.lost;
     }
-    // The children of an interrupted script must not overlap with the next holder.
-    if (this.termination.signal.aborted || group.wasKilled) await endGroup(group, lock, ttl, clock);
+    // The children that a script has left must not overlap with the next holder.
+    await endGroup(group, lock, ttl, clock);
     return status;
   }
 

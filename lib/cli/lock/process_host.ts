@@ -37,12 +37,10 @@ export interface StartFailure {
 export interface ProcessGroup {
   /** The command's exit status. As in shells, it is 128 plus the number of a fatal signal. */
   readonly exited: Promise<number>;
-  /** Whether a signal has ended the command. */
-  readonly wasKilled: boolean;
   /** Whether the command or any of its children still exists. */
   readonly hasProcesses: boolean;
   /** Sends a signal to the command and its children. */
   signal(signal: ForwardedSignal | "SIGKILL"): void;
-  /** Lets the remaining children outlive this process. Call it after the command has ended. */
+  /** Forgets the group's id, which the system may reuse. Call it after the command has ended. */
   disown(): void;
 }

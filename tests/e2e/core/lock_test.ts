@@ -83,10 +83,12 @@ onLinux.test("children in other process groups end with the command", async (har
   }
 });
 
-onLinux.test("the children of a killed command end before the next holder starts", async (harness) => {
+onLinux.test("the children of a command end before the next holder starts", async (harness) => {
   const { lock } = await startStore(harness);
-  for (const [signal, status] of [["TERM", 143], ["KILL", 137]] as const) {
-    const holder = harness.start(...lock("a", `sleep 600 & echo $!; kill -${signal} $$`));
+  for (
+    const [end, status] of [["kill -TERM $$", 143], ["kill -KILL $$", 137], ["exit 0", 0]] as const
+  ) {
+    const holder = harness.start(...lock("a", `sleep 600 & echo $!; ${end}`));
     const child = (await holder.line("stdout", /^\d+$/)).text;
     const next = harness.start(...lock("a", "echo started"));
     await next.line("stdout", /^started$/);
