@@ -125,8 +125,13 @@ export class ReplicaMover {
   rebalance(term: number): RebalanceResponse {
     this.rebalanceUntilMs = this.options.clock.monotonicMs() + REBALANCE_REQUEST_MS;
     this.check(term);
-    const { state } = this.options.machine;
-    return { moving: movingPartitions(state).length, planned: this.plan(Infinity).moves.length };
+    return this.previewRebalance();
+  }
+
+  /** Returns what a rebalance has to do now. */
+  previewRebalance(): RebalanceResponse {
+    const moving = movingPartitions(this.options.machine.state).length;
+    return { moving, planned: this.plan(Infinity, true).moves.length };
   }
 
   private recordCopies(moves: readonly PlannedMove[]): void {
@@ -146,7 +151,7 @@ export class ReplicaMover {
     return this.options.heartbeats.led(raftGroupId)?.sizeBytes ?? 0;
   }
 
-  private plan(maxConcurrentMoves: number) {
+  private plan(maxConcurrentMoves: number, isRequested = false) {
     const { machine, clock, settings } = this.options;
     const nowMs = clock.monotonicMs();
     const { bytes, atMs } = this.copyBudget;
@@ -162,7 +167,7 @@ export class ReplicaMover {
       copyBudgetBytes: this.copyBudget.bytes,
       isDeadTooLong: (id) =>
         runningMs - (this.deadSinceMs.get(id) ?? runningMs) >= settings.replaceAfterMs,
-      rebalancing: nowMs < this.rebalanceUntilMs ? "all" : settings.rebalancing,
+      rebalancing: isRequested || nowMs < this.rebalanceUntilMs ? "all" : settings.rebalancing,
       maxConcurrentMoves,
     });
     return { moves, hasPostponed };

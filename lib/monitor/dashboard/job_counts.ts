@@ -7,7 +7,7 @@ import type { ApiClient, Route } from "../../gateways/http/exchange.ts";
 import { callerClient } from "../../gateways/http/routes/caller_client.ts";
 import { viewRoute } from "./route.ts";
 
-const CONDITIONS = ["state", "topic", "error", "key"];
+const CONDITIONS = ["state", "topic", "error", "stack", "key"];
 
 /** `withoutErrors` counts the jobs that may have the filter's error, although it is not stored. */
 export function countRoute(client: ApiClient): Route {

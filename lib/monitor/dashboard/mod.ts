@@ -20,6 +20,7 @@ import { countRoute } from "./job_counts.ts";
 import { Feed, type FeedOptions } from "./feed.ts";
 import { fileRoutes } from "./files.ts";
 import { messageRoute, messagesRoute, searchRoute } from "./messages.ts";
+import type { OperationServices } from "./operation.ts";
 import { operationsRoute } from "./operations.ts";
 import { queueGroupLocator, raftRoute } from "./raft.ts";
 import { viewRoute } from "./route.ts";
@@ -28,7 +29,7 @@ import { type DescribedWork, describeWork, oldestAtMs } from "../../client/jobs/
 import { limits } from "../../base/limits.ts";
 import { READ } from "../../base/requests/effects.ts";
 
-export interface DashboardOptions extends FeedOptions {
+export interface DashboardOptions extends FeedOptions, Pick<OperationServices, "audit"> {
   /** The managers' Raft group id. */
   readonly managersGroup: string;
 }
@@ -49,7 +50,7 @@ export function dashboardRoutes(options: DashboardOptions): Route[] {
     queueRoute(client),
     countRoute(client),
     raftRoute(queueGroupLocator(client, options.managersGroup), client.askServer.bind(client)),
-    ...(operations ? [operationsRoute(client)] : []),
+    ...(operations ? [operationsRoute(options)] : []),
   ];
 }
 

@@ -1,40 +1,28 @@
-/**
- * This module implements the operations that can be run from the dashboard if the manager allows
- * it. Each corresponds to a command-line command. The page previews that command and its effect
- * before running it.
- */
+/** The operations that the dashboard can run if the manager allows it. A preview is a dry run. */
 
 import { TrilogError } from "../../base/errors.ts";
-import type { Client } from "../../client/client.ts";
 import type { TopicPartition } from "../../client/consumer/consumer_options.ts";
-import { resetGroup } from "../../client/consumer/group_offsets.ts";
 import type { Exchange, Route } from "../../gateways/http/exchange.ts";
 import { success } from "../../gateways/http/message.ts";
 import {
   type ClusterStatus,
   clusterStatusMethod,
   drainBrokerMethod,
+  dryRunMethod,
   movePartitionMethod,
   rebalanceMethod,
 } from "../../protocol/mod.ts";
 import { partitionRows } from "../explain/cluster_state.ts";
-import { drainRefusalOf } from "../explain/remedies/drain_obstacles.ts";
-import { evidenceOf } from "../explain/evidence.ts";
-import { explainLoss } from "../explain/reports/predicted_loss.ts";
+import { planGroupReset } from "./group_reset.ts";
+import type { Operation, OperationContext, OperationServices } from "./operation.ts";
+import { counted } from "../../base/text/units.ts";
 import { partitionLabel } from "../../protocol/topics/partition_label.ts";
 import { argumentWord, flagWord } from "../../base/text/shell_words.ts";
-import { displayGroupName } from "../../protocol/groups/group_names.ts";
 import { withBootstrapFlag } from "../explain/remedies/bootstrap_flag.ts";
 import { COORDINATOR_CHANGE, MANAGERS_CHANGE } from "../../base/requests/effects.ts";
 import { withStoredResponses } from "../../gateways/http/routes/stored_responses.ts";
 
-interface Operation {
-  readonly command: string;
-  readonly effect: string;
-  /** Whether the managers would refuse the operation in the current state. */
-  readonly isRefused?: boolean;
-  run(): Promise<string>;
-}
+const NO_COMMANDS = { move: null, drain: null, rebalance: false };
 
 /**
  * These operations are not single commands of the managers, so a coordinator stores their responses.
@@ -42,8 +30,8 @@ interface Operation {
  */
 const STORED_OPERATIONS = ["rebalance", "reset_group"];
 
-export function operationsRoute(client: Client): Route {
-  const route = directRoute(client);
+export function operationsRoute({ client, audit }: OperationServices): Route {
+  const route = directRoute({ client, audit });
   const stored = withStoredResponses(
     client,
     { ...route, effect: COORDINATOR_CHANGE },
@@ -54,12 +42,12 @@ export function operationsRoute(client: Client): Route {
   return { ...route, run: (exchange) => (isStored(exchange) ? stored : route).run(exchange) };
 }
 
-function directRoute(client: Client): Route {
+function directRoute({ client, audit }: OperationServices): Route {
   return {
     method: "POST",
     effect: MANAGERS_CHANGE,
     path: "/dashboard/operation",
-    async run({ parameters, managers, received, remainingMs }: Exchange) {
+    async run({ parameters, managers, received, remainingMs, principal, from, may }: Exchange) {
       const name = parameters.text("operation");
       if (!Object.hasOwn(OPERATIONS, name)) {
         throw new TrilogError(
@@ -68,51 +56,45 @@ function directRoute(client: Client): Route {
         );
       }
       const requestId = received.id || client.newRequestId();
-      const context = { client, managers, parameters, received, requestId, remainingMs };
-      const operation = await OPERATIONS[name](context);
-      const { effect, isRefused = false } = operation;
+      const caller = { managers, parameters, received, remainingMs, principal, from, may };
+      const operation = await OPERATIONS[name]({ ...caller, client, audit, requestId });
       const command = withBootstrapFlag(
         operation.command,
         (await client.refresh(remainingMs())).managers,
       );
-      if (parameters.flag("preview")) return success({ command, effect, isRefused });
+      if (parameters.flag("preview")) {
+        {
+          return success({
+            command,
+            effect: await operation.preview(),
+            pinned: { ...operation.pinned },
+          });
+        }
+      }
       return success({ command, message: await operation.run() });
     },
   };
-}
-
-/** The context from which an operation is built. */
-interface OperationContext
-  extends Pick<Exchange, "managers" | "parameters" | "received" | "remainingMs"> {
-  readonly client: Client;
-  readonly requestId: string;
 }
 
 /** The operations, by their names in requests. */
 export const OPERATIONS: Readonly<
   Record<string, (context: OperationContext) => Operation | Promise<Operation>>
 > = {
-  async drain(context) {
-    const broker = context.parameters.text("broker");
-    return {
-      command: `trilog cluster drain ${argumentWord(broker)}`,
-      ...drainEffect(await statusOf(context), broker),
-      run: setDraining(context, broker, true),
-    };
-  },
-  cancel_drain(context) {
-    const broker = context.parameters.text("broker");
-    return {
-      command: `trilog cluster drain ${argumentWord(broker)} --cancel`,
-      effect: `${broker} keeps its replicas and gets new ones again.`,
-      run: setDraining(context, broker, false),
-    };
-  },
+  drain: (context) => setDraining(context, true),
+  cancel_drain: (context) => setDraining(context, false),
   rebalance: ({ managers, remainingMs }) => ({
     command: "trilog cluster rebalance",
-    effect: "Replicas and leaders are balanced across the brokers, four partitions at a time. " +
-      "Producing and consuming continue.",
-    run: async () => {
+    async preview() {
+      const request = { ...NO_COMMANDS, rebalance: true };
+      const { planned } = (await managers.request(dryRunMethod, request, remainingMs())).rebalance!;
+      return planned === 0
+        ? "No partition needs to move."
+        : `The replicas or leaders of ${
+          counted(planned, "partition")
+        } are moved, four at a time. ` +
+          "Producing and consuming continue.";
+    },
+    async run() {
       const { moving, planned } = await managers.request(rebalanceMethod, null, remainingMs());
       return `Partitions moving now: ${moving}. Further moves planned: ${planned}`;
     },
@@ -120,77 +102,38 @@ export const OPERATIONS: Readonly<
   async lead(context) {
     const topicPartition = topicPartitionOf(context);
     const broker = context.parameters.text("broker");
-    const brokers = replicasLedBy(await statusOf(context), topicPartition, broker);
-    return moveTo(context, topicPartition, brokers, {
-      effect:
-        `${broker} becomes the leader of ${
-          partitionLabel(topicPartition)
-        } within a few seconds. Nothing is ` +
-        "copied; producing and consuming continue.",
-      done: `${broker} will lead ${partitionLabel(topicPartition)}`,
-    });
+    const status = await statusOf(context);
+    return moveTo(context, status, replicasLedBy(status, topicPartition, broker));
   },
-  move(context) {
-    const topicPartition = topicPartitionOf(context);
+  async move(context) {
     const brokers = context.parameters.text("to").split(/[ ,]+/).filter((broker) => broker !== "");
-    return moveTo(context, topicPartition, brokers, {
-      effect:
-        `${partitionLabel(topicPartition)} is copied to ${brokers.join(", ")}, and ${
-          brokers[0]
-        } becomes its ` +
-        "leader. Producing and consuming continue.",
-      done: `${partitionLabel(topicPartition)} is being moved`,
-    });
+    return moveTo(context, await statusOf(context), brokers);
   },
-  reset_group(context) {
-    const { client, parameters } = context;
-    const [group, topic] = [parameters.text("group"), parameters.text("topic")];
-    const to = parameters.text("to");
-    if (to !== "earliest" && to !== "latest") {
-      throw new TrilogError(
-        "invalid_argument",
-        "Cannot reset group: the parameter 'to' must be earliest or latest",
-      );
-    }
-    const effect = to === "earliest"
-      ? "reads all retained messages again"
-      : "skips all existing messages";
-    return {
-      command: `trilog group reset ${argumentWord(displayGroupName(group))} ` +
-        `${flagWord("topic", topic)} --to ${to}`,
-      effect: `Group ${group} ${effect}. The group must have no members.`,
-      run: async () => {
-        const managers = managersForReset(context);
-        const partitions = await resetGroup(client, group, topic, { kind: to }, { managers });
-        return `Group ${group} was reset in ${partitions.length} partitions`;
-      },
-    };
-  },
+  reset_group: planGroupReset,
 };
 
-/**
- * A reset reserves a generation with the method that commits use, which is not administrative. All
- * copies get the same generation, so a later reset or a new member fences them.
- */
-function managersForReset(
-  { managers, received, requestId }: OperationContext,
-): Exchange["managers"] {
+function setDraining(context: OperationContext, draining: boolean): Operation {
+  const { managers, parameters, requestId, remainingMs } = context;
+  const broker = parameters.text("broker");
+  const drain = { broker, draining };
   return {
-    async request(method, request, deadlineMs) {
-      await received.admitChange();
-      return await managers.request(method, { ...request, requestId }, deadlineMs);
+    command: `trilog cluster drain ${argumentWord(broker)}${draining ? "" : " --cancel"}`,
+    async preview() {
+      await managers.request(dryRunMethod, { ...NO_COMMANDS, drain }, remainingMs());
+      const now = (await statusOf(context)).brokers.find(({ id }) => id === broker);
+      if (now === undefined || now.draining === draining) {
+        return `Nothing changes, because ${broker} is ${
+          draining ? "already" : "not"
+        } being drained.`;
+      }
+      if (!draining) return `${broker} keeps its replicas and gets new ones again.`;
+      return `${broker} gives ${counted(now.hosted, "replica")} and ` +
+        `${counted(now.led, "leadership")} to other brokers. Producing and consuming continue.`;
     },
-  };
-}
-
-function setDraining(
-  { managers, requestId, remainingMs }: OperationContext,
-  broker: string,
-  draining: boolean,
-) {
-  return async () => {
-    await managers.request(drainBrokerMethod, { requestId, broker, draining }, remainingMs());
-    return `${broker} is ${draining ? "being drained" : "in use again"}`;
+    async run() {
+      await managers.request(drainBrokerMethod, { requestId, ...drain }, remainingMs());
+      return `${broker} is ${draining ? "being drained" : "in use again"}`;
+    },
   };
 }
 
@@ -199,23 +142,31 @@ function topicPartitionOf({ parameters }: OperationContext): TopicPartition {
 }
 
 /** Returns the operation that moves a partition to these brokers. The first becomes the leader. */
-function moveTo(
-  { managers, requestId, remainingMs }: OperationContext,
-  topicPartition: TopicPartition,
-  brokers: readonly string[],
-  { effect, done: successMessage }: { readonly effect: string; readonly done: string },
-): Operation {
+function moveTo(context: OperationContext, status: ClusterStatus, brokers: string[]): Operation {
+  const { managers, requestId, remainingMs } = context;
+  const move = { ...topicPartitionOf(context), brokers };
+  const [label, [leader]] = [partitionLabel(move), brokers];
+  // The managers accept a dead broker that already has a replica, but it could not lead.
+  if (status.brokers.some(({ id, alive }) => id === leader && !alive)) {
+    throw new TrilogError("invalid_argument", `Cannot let ${leader} lead ${label}: it is dead`);
+  }
   return {
-    command: `trilog cluster move ${argumentWord(partitionLabel(topicPartition))} ` +
-      `${flagWord("to", brokers.join())}`,
-    effect,
-    run: async () => {
-      await managers.request(
-        movePartitionMethod,
-        { requestId, ...topicPartition, brokers },
-        remainingMs(),
-      );
-      return successMessage;
+    command: `trilog cluster move ${argumentWord(label)} ${flagWord("to", brokers.join())}`,
+    async preview() {
+      await managers.request(dryRunMethod, { ...NO_COMMANDS, move }, remainingMs());
+      const row = rowOf(status, move);
+      const added = brokers.filter((id) => !row?.replicas.includes(id));
+      const copying = added.length === 0
+        ? "Nothing is copied"
+        : `${label} is copied to ${added.join(", ")}`;
+      return `${leader} ${
+        row?.leader === leader ? "remains" : "becomes"
+      } the leader of ${label}. ` +
+        `${copying}. Producing and consuming continue.`;
+    },
+    async run() {
+      await managers.request(movePartitionMethod, { requestId, ...move }, remainingMs());
+      return `${leader} will lead ${label}, on ${brokers.join(", ")}`;
     },
   };
 }
@@ -228,16 +179,22 @@ function statusOf({ client, remainingMs }: OperationContext): Promise<ClusterSta
   );
 }
 
+function rowOf(status: ClusterStatus, { topic, partition }: TopicPartition) {
+  return partitionRows(status, topic).find((candidate) => candidate.partition === partition);
+}
+
 /** Returns a partition's brokers, with the new leader first. */
 function replicasLedBy(
   status: ClusterStatus,
   topicPartition: TopicPartition,
   broker: string,
 ): string[] {
-  const { topic, partition } = topicPartition;
-  const row = partitionRows(status, topic).find((candidate) => candidate.partition === partition);
+  const row = rowOf(status, topicPartition);
   const refuse = (code: "no_such_partition" | "invalid_argument", reason: string) =>
-    new TrilogError(code, `Cannot give ${topic}/${partition} another leader: ${reason}`);
+    new TrilogError(
+      code,
+      `Cannot give ${partitionLabel(topicPartition)} another leader: ${reason}`,
+    );
   if (row === undefined) throw refuse("no_such_partition", "there is no such partition");
   if (row.replicas.includes(broker)) {
     return [broker, ...row.replicas.filter((id) => id !== broker)];
@@ -246,19 +203,4 @@ function replicasLedBy(
     "invalid_argument",
     `${broker} has no replica of the partition; the replicas are on ${row.replicas.join(", ")}`,
   );
-}
-
-/** Describes the effect of draining a broker. */
-function drainEffect(status: ClusterStatus, broker: string): Omit<Operation, "command" | "run"> {
-  const brokerStatus = status.brokers.find(({ id }) => id === broker);
-  // This call throws if the broker is unknown.
-  explainLoss([broker], evidenceOf(status));
-  const refusal = drainRefusalOf(broker, status);
-  if (refusal !== null) {
-    return { effect: `The managers would refuse this now: ${refusal}.`, isRefused: true };
-  }
-  const effect =
-    `The ${brokerStatus?.hosted ?? 0} replicas on ${broker} are copied to other brokers, and ` +
-    `${brokerStatus?.led ?? 0} partitions get another leader. Producing and consuming continue.`;
-  return { effect };
 }

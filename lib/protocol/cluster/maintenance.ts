@@ -13,6 +13,7 @@ import {
   readMethod,
   type ResponseOf,
 } from "../method.ts";
+import { movePartitionMethod } from "../metadata.ts";
 import { administrative, fencedBy, MANAGERS_CHANGE } from "../../base/requests/effects.ts";
 
 /** Starts or cancels the draining of a broker. Its replicas are then moved in the background. */
@@ -63,6 +64,13 @@ export const rebalanceMethod = method(
  * until nothing is left.
  */
 export type RebalanceResponse = ResponseOf<typeof rebalanceMethod>;
+
+/** Refuses what the commands in the request would be refused for, and changes nothing. */
+export const dryRunMethod = readMethod("manager.dry_run", {
+  move: t.nullable(movePartitionMethod.fields),
+  drain: t.nullable(drainBrokerMethod.fields),
+  rebalance: t.flag,
+}, { rebalance: t.nullable(rebalanceMethod.answer) });
 
 /**
  * The voter sets in a replica's log. A leader needs a majority of each set. There are two sets

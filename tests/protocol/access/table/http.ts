@@ -256,7 +256,7 @@ const dashboardRows: readonly Row[] = [
     state: "dead",
   }), { note: "all topics of the group" }),
   row(CONSUME, "GET /dashboard/search", { topic, key: "k" }),
-  row("login", "POST /dashboard/operation", { operation: "rebalance", preview: "true" }, {
+  row(CLUSTER, "POST /dashboard/operation", { operation: "rebalance", preview: "true" }, {
     note: "a preview",
   }),
   operationRow(CLUSTER, "drain", { broker }),

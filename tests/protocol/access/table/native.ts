@@ -155,6 +155,7 @@ const clusterRows: readonly Row[] = [
     ...{ survivor: "s", endOffset: 0, quorums: [] },
   }),
   row(CLUSTER, protocol.rebalanceMethod, null),
+  row(CLUSTER, protocol.dryRunMethod, { move: null, drain: null, rebalance: true }),
   row(CLUSTER, protocol.setLeaderRackMethod, { rack: null }),
   row(CLUSTER, protocol.setReplicaCountMethod, { count: 3 }),
   row(CLUSTER, changeManagersMethod, {

@@ -1,9 +1,8 @@
-// This module shows the forms for operations. Each previews the effect and the equivalent command
-// before it runs.
+// Each form runs its operation dry first, and shows the effect and the equivalent command.
 
 import { html, useState } from "../preact.js";
-import { callApi, entriesOf, store } from "../store.js";
-import { Command, Note, options } from "../shared/components.js";
+import { callApi, entriesOf, groupLabel, store } from "../store.js";
+import { Command, Note } from "../shared/components.js";
 
 const FORMS = [
   { operation: "drain", title: "Drain a broker", fields: { broker: "broker" } },
@@ -22,7 +21,7 @@ const FORMS = [
   {
     operation: "reset_group",
     title: "Reset a group",
-    fields: { group: "group", topic: "topic", to: "position" },
+    fields: { group: "group", topic: "topic of the group", to: "position" },
   },
 ];
 
@@ -39,58 +38,73 @@ export function Operations() {
   }</div>`;
 }
 
-function choicesOf(kind) {
+/** Returns the values of a field, or null if it takes text. `group` is the form's chosen group. */
+function choicesOf(kind, group) {
   if (kind === "broker") {
     return entriesOf("server").filter((server) => server.kind === "broker").map(({ id }) => id);
   }
   if (kind === "topic") return [...new Set(entriesOf("partition").map(({ topic }) => topic))];
+  if (kind === "topic of the group") return store.entries.get(`group/${group}`)?.topics ?? [];
   if (kind === "group") return entriesOf("group").map(({ id }) => id);
   return kind === "position" ? ["earliest", "latest"] : null;
+}
+
+function Field({ name, kind, group }) {
+  const choices = choicesOf(kind, group);
+  const inputMode = kind === "number" ? "numeric" : "text";
+  const option = (value) =>
+    html`<option key=${value} value=${value}>${
+      kind === "group" ? groupLabel(value) : value
+    }</option>`;
+  const input = choices === null
+    ? html`<input name=${name} required inputmode=${inputMode} placeholder=${kind} />`
+    : html`<select name=${name} required>${choices.map(option)}</select>`;
+  return html`<label class="field"><span>${name}</span>${input}</label>`;
 }
 
 function Form({ operation, title, fields }) {
   const [plan, setPlan] = useState(null);
   const [result, setResult] = useState(null);
-  const submit = async (event) => {
-    event.preventDefault();
-    const values = Object.fromEntries(new FormData(event.target));
-    setResult(null);
-    try {
-      const body = { operation, ...values };
-      setPlan({ body, ...await callApi("/dashboard/operation", { ...body, preview: true }) });
-    } catch (error) {
-      setPlan(null);
-      setResult({ kind: "failed", text: error.message });
-    }
-  };
-  const run = async () => {
-    const { body } = plan;
+  const [chosenGroup, setGroup] = useState(null);
+  const groups = choicesOf("group");
+  const group = groups.includes(chosenGroup) ? chosenGroup : groups[0];
+  const fail = (error) => setResult({ kind: "failed", text: error.message });
+  const change = ({ target }) => {
     setPlan(null);
-    setResult(
-      await callApi("/dashboard/operation", body).then(
-        ({ message }) => ({ kind: "done", text: message }),
-        (error) => ({ kind: "failed", text: error.message }),
-      ),
-    );
+    if (target.name === "group") setGroup(target.value);
   };
-  return html`<section class="card"><h2>${title}</h2>
-    <form onSubmit=${submit} onInput=${() => setPlan(null)}>${
-    Object.entries(fields).map(([name, kind]) => {
-      const choices = choicesOf(kind);
-      return html`<label class="field"><span>${name}</span>${
-        choices === null
-          ? html`<input name=${name} required inputmode=${
-            kind === "number" ? "numeric" : "text"
-          } placeholder=${kind} />`
-          : html`<select name=${name} required>${options(choices)}</select>`
-      }</label>`;
-    })
-  }<button>Preview</button></form>
-    ${
-    plan !== null &&
-    html`<div class="plan"><p>${plan.effect}</p><p><${Command} text=${plan.command} /></p>
-      ${
-      !plan.isRefused && html`<button type="button" class="main" onClick=${run}>Run</button>`
-    }</div>`
-  }${result !== null && html`<${Note} kind=${result.kind}>${result.text}.<//>`}</section>`;
+  const preview = (event) => {
+    event.preventDefault();
+    const body = { operation, ...Object.fromEntries(new FormData(event.target)) };
+    setPlan(null);
+    setResult(null);
+    callApi("/dashboard/operation", { ...body, preview: true })
+      .then(({ pinned, ...text }) => setPlan({ ...text, body: { ...body, ...pinned } }), fail);
+  };
+  const run = () => {
+    setPlan(null);
+    callApi("/dashboard/operation", plan.body)
+      .then(({ message }) => setResult({ kind: "done", text: message }), fail);
+  };
+  return html`
+    <section class="card">
+      <h2>${title}</h2>
+      <form onSubmit=${preview} onInput=${change}>
+        ${Object.entries(fields).map(([name, kind]) =>
+          html`<${Field} key=${name} name=${name} kind=${kind} group=${group} />`
+        )}
+        <button>Preview</button>
+      </form>
+      ${plan !== null && html`
+        <div class="plan">
+          <p>${plan.effect}</p>
+          <p>
+            <${Command} text=${plan.command} />
+          </p>
+          <button type="button" class="main" onClick=${run}>Run</button>
+        </div>
+      `}
+      ${result !== null && html`<${Note} kind=${result.kind}>${result.text}.<//>`}
+    </section>
+  `;
 }
