@@ -56,7 +56,14 @@ class ChildSearch {
   async find(parents: QueueReport, children: QueueReport): Promise<DeadChild | null> {
     const { group, topic } = children;
     const { address, fields } = this.coordinatorOf(children);
-    const query = { state: "dead", topic, error: null, after: null, limit: MAX_DEAD_JOBS } as const;
+    const query = {
+      state: "dead",
+      topic,
+      error: null,
+      stack: null,
+      after: null,
+      limit: MAX_DEAD_JOBS,
+    } as const;
     const { jobs } = await this.callServer(
       address,
       listJobsMethod,

@@ -51,7 +51,14 @@ import { groupNoun } from "../../protocol/nouns.ts";
 const filterFlags = {
   state: { type: "choice", choices: JOB_STATES, help: "only jobs in this state" },
   topic: { type: "name", help: "only jobs of this topic", completion: "topic" },
-  error: { type: "string", help: "only jobs with an error that contains this text, ignoring case" },
+  error: {
+    type: "string",
+    help: "only jobs with an error whose name or message contains this text, ignoring case",
+  },
+  stack: {
+    type: "string",
+    help: "only jobs with a stack trace that contains this text, ignoring case",
+  },
   key: { type: "string", help: "only jobs with this key" },
 } as const;
 
@@ -122,8 +129,8 @@ export const cancelFlags = {
 type ChangeInvocation = Invocation<FlagValues<typeof changeFlags>, JobArgs>;
 type TimeFlags = FlagValues<typeof timeFlags>;
 
-function filterOf({ state, topic, error, key }: FlagValues<typeof filterFlags>): JobFilter {
-  return { state, topic, error, ...key !== undefined && { key } };
+function filterOf({ state, topic, error, stack, key }: FlagValues<typeof filterFlags>): JobFilter {
+  return { state, topic, error, stack, ...key !== undefined && { key } };
 }
 
 export function listJobs(
@@ -310,14 +317,14 @@ function changeJobs(
   options: JobCancelOptions & JobRetryOptions,
   times: TimeFlags | null = null,
 ): Promise<number> {
-  const { id, state, topic, error, key } = flags;
+  const { id, state, topic, error, stack, key } = flags;
   if (
-    [address, id, state ?? topic ?? error ?? key ?? times ?? undefined].filter((given) =>
+    [address, id, state ?? topic ?? error ?? stack ?? key ?? times ?? undefined].filter((given) =>
       given !== undefined
     ).length !==
       1
   ) {
-    const choices = "an address, or --id, or a filter (--state, --topic, --error, --key)";
+    const choices = "an address, or --id, or a filter (--state, --topic, --error, --stack, --key)";
     throw usageError(action, choices, group);
   }
   const reference = address ?? (id === undefined ? null : { id });

@@ -122,10 +122,10 @@ export interface JobFilter {
   readonly state?: JobState | undefined;
   /** The topic of the job. */
   readonly topic?: string | undefined;
-  /**
-   * A text that the message or the stack of one of the job's errors contains, ignoring letter case.
-   */
+  /** A text that the name or the message of one of the job's errors contains, ignoring letter case. */
   readonly error?: string | undefined;
+  /** A text that the stack trace of that error contains, ignoring letter case. */
+  readonly stack?: string | undefined;
   /**
    * The key of the job. It needs the `consume` permission, and reads the messages of all jobs that
    * meet the other conditions. `retry` and `cancel` refuse `undefined`, which would select all keys.

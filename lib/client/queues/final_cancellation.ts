@@ -25,7 +25,7 @@ const TIME_LIMIT_MS = 10_000;
 const GRACE_MS = TIME_LIMIT_MS / 2;
 const REQUEST_TIMEOUT_MS = 3_000;
 const RETRY_DELAY_MS = 100;
-const ALL_JOBS: JobQuery = { state: null, topic: null, error: null, after: null };
+const ALL_JOBS: JobQuery = { state: null, topic: null, error: null, stack: null, after: null };
 
 /**
  * Cancels the jobs, and returns the result of `remove`. It warns if some jobs that may owe a message

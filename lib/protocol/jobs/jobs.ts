@@ -3,6 +3,7 @@
  * and cancel jobs, and change the group's settings.
  */
 
+import { STACK_FILTER_LEVEL } from "../../base/levels.ts";
 import * as t from "../../base/encoding/codec.ts";
 import {
   DEBOUNCE_LEVEL,
@@ -91,13 +92,18 @@ export type ListedJob = t.Decoded<typeof listedJob>;
 const queryFields = {
   state: t.nullable(jobState),
   topic: t.nullable(t.name),
-  /** A text that the message or the stack of one of the job's errors contains. */
+  /** A text that the name or the message of one of the job's errors contains. */
   error: t.nullable(t.text),
   after: t.nullable(jobPosition),
 } as const;
-export type JobQuery = {
-  readonly [F in keyof typeof queryFields]: t.Decoded<typeof queryFields[F]>;
-};
+export type JobQuery =
+  & {
+    readonly [F in keyof typeof queryFields]: t.Decoded<typeof queryFields[F]>;
+  }
+  & { readonly stack: string | null };
+
+/** A text that the stack of the same error contains. It needs an `error`, which may be empty. */
+export const stackField = t.since(STACK_FILTER_LEVEL, t.nullable(t.text), null);
 
 /**
  * Whether the query may also match jobs that have not been scanned. The methods of `jobs_by_key.ts`
@@ -108,7 +114,7 @@ const isIncomplete = t.since(INCOMPLETE_LISTS_LEVEL, t.flag, false);
 /** Returns a page of jobs. A page with long errors may be shorter than `limit`. */
 export const listJobsMethod = readMethod(
   "groups.list_jobs",
-  { ...partitionFields, group: t.name, ...queryFields, limit: t.whole },
+  { ...partitionFields, group: t.name, ...queryFields, limit: t.whole, stack: stackField },
   { jobs: t.list(listedJob), hasMore: t.flag, isIncomplete },
 );
 
@@ -133,7 +139,7 @@ export type ExpectedJobs = t.Decoded<typeof expectedJobs>;
 /** Returns the next jobs for a bulk action. `next` is null on the last page. */
 export const selectJobsMethod = readMethod(
   "groups.select_jobs",
-  { ...partitionFields, group: t.name, ...queryFields },
+  { ...partitionFields, group: t.name, ...queryFields, stack: stackField },
   { jobs: t.list(expectedJobs), next: t.nullable(jobPosition), isIncomplete },
 );
 

@@ -5,7 +5,7 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { expectedJobs, jobState, listedJob } from "./jobs.ts";
+import { expectedJobs, jobState, listedJob, stackField } from "./jobs.ts";
 import { partitionFields, readMethod, type RequestOf } from "../method.ts";
 
 /** The place at which a search continues. */
@@ -33,6 +33,7 @@ const queryFields = {
   withoutErrors: t.flag,
   cursor: t.nullable(keyCursor),
   limit: t.whole,
+  stack: stackField,
 } as const;
 
 /** One request reads only some messages, so a page may be empty although it has a `next`. */

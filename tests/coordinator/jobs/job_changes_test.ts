@@ -121,6 +121,31 @@ Deno.test("a filter for an error reports the jobs whose errors were evicted, or 
     assertEquals((await jobs.counts()).dead, 1);
   }));
 
+Deno.test("a filter by error matches the name and the message, and the stack only on request", () =>
+  scenario(async ({ client, jobs }) => {
+    const errors = {
+      database: ["Error", "Database timeout", "at query"],
+      vat: ["RangeError", "Invalid VAT number", "at Timeout._onTimeout"],
+      step: ["In step timeout: TypeError", "No total", "at sum"],
+    };
+    for (const kind of Object.keys(errors)) await client.enqueue("mail", kind);
+    const worker = client.process("mail", { group: "senders" }, ({ value }) => {
+      const [name, message, frame] = errors[new TextDecoder().decode(value)];
+      throw Object.assign(new Error(message), { stack: `${name}: ${message}\n    ${frame}` });
+    });
+    while ((await jobs.counts()).dead < 3);
+    await worker.stop();
+    const found = async (filter) =>
+      (await jobs.list(filter)).jobs.map(({ errors }) => errors[0].message.split(" ")[0]);
+    assertEquals(await found({ error: "timeout" }), ["Database"]);
+    assertEquals(await found({ error: "rangeerror: invalid" }), ["Invalid"]);
+    assertEquals(await found({ error: "TypeError" }), ["No"]);
+    assertEquals(await found({ stack: "_ontimeout" }), ["Invalid"]);
+    assertEquals(await found({ stack: "_ontimeout", error: "Database" }), []);
+    assertEquals(await jobs.cancel({ error: "timeout" }), 1);
+    assertEquals(await jobs.cancel({ stack: "at sum" }), 1);
+  }));
+
 Deno.test("a cancellation frees the ids of the jobs whose errors were evicted", () =>
   scenario(async ({ client, jobs, enqueue, isInUse }) => {
     const fail = async (id) => {

@@ -3,6 +3,7 @@
  * offset.
  */
 
+import { errorMatcher } from "../../../protocol/jobs/error_filter.ts";
 import {
   type ExpectedJobs,
   type FailedAttempt,
@@ -125,19 +126,22 @@ export function selectJobsWithoutErrors(context: SearchContext, query: JobQuery,
 export function* candidatesIn(
   context: SearchContext,
   sharePartition: SharePartition,
-  { state, error, withoutErrors }: Pick<KeyQuery, "state" | "error" | "withoutErrors">,
+  { state, error, stack, withoutErrors }: Pick<
+    KeyQuery,
+    "state" | "error" | "stack" | "withoutErrors"
+  >,
   from: number,
 ): Generator<JobRange, void, void> {
   const { topic, partition, raftGroupId } = sharePartition;
   const group = { ...context.group, sharePartitions: new Map([[raftGroupId, sharePartition]]) };
-  const query = { state, topic, error, after: { topic, partition, offset: from - 1 } };
+  const query = { state, topic, error, stack, after: { topic, partition, offset: from - 1 } };
   const find = withoutErrors ? undecidedMatches : matches;
   for (const { jobs } of find({ ...context, group }, query)) yield jobs;
 }
 
 function* undecidedMatches(context: SearchContext, query: JobQuery): Generator<Match, void, void> {
   if (query.error === null) return;
-  const hasText = textMatcher(query.error);
+  const hasText = errorMatcher(query.error, query.stack);
   for (const { sharePartition, jobs } of matches(context, { ...query, error: null })) {
     const isRunning = visibleStateOf(jobs, context.nowMs) === "running";
     const expected = Math.min(jobs.attempts - Number(isRunning), MAX_ATTEMPTS_PER_JOB);
@@ -201,9 +205,9 @@ export function describeJob(
 
 function* matches(
   { group, failures, nowMs }: SearchContext,
-  { state, topic, error, after }: JobQuery,
+  { state, topic, error, stack, after }: JobQuery,
 ): Generator<Match, void, void> {
-  const hasText = error === null ? null : textMatcher(error);
+  const hasText = error === null ? null : errorMatcher(error, stack);
   for (const sharePartition of currentSharePartitions(group)) {
     const order = after === null ? 1 : comparePartitions(sharePartition, after);
     if (order < 0 || (topic !== null && sharePartition.topic !== topic)) continue;
@@ -228,20 +232,6 @@ function* jobsWithError(
   for (const offset of failures.offsetsOf(sharePartition, from)) {
     if (failures.of(sharePartition, offset).some(hasText)) yield sharePartition.table.at(offset)!;
   }
-}
-
-/**
- * Returns a test for errors that contain a text, ignoring case. The test caches its results,
- * because many jobs share the same texts.
- */
-function textMatcher(text: string): (error: FailedAttempt) => boolean {
-  const wanted = text.toLowerCase();
-  const results = new Map<string, boolean>();
-  const contains = (stored: string) => {
-    if (!results.has(stored)) results.set(stored, stored.toLowerCase().includes(wanted));
-    return results.get(stored)!;
-  };
-  return ({ message, stack }) => contains(message) || (stack !== null && contains(stack));
 }
 
 type Partition = Omit<JobPosition, "offset">;

@@ -246,7 +246,14 @@ const keyCounts = record("KeyCounts", {
 const filter = {
   state: optional(state, "Selects the jobs in this state."),
   topic: optional(topicName, "Selects the jobs of this topic."),
-  error: optional(shortText(MAX_ERROR_CHARACTERS), "Selects the jobs with this text in an error."),
+  error: optional(
+    shortText(MAX_ERROR_CHARACTERS),
+    "Selects the jobs with this text in an error's name or message.",
+  ),
+  stack: optional(
+    shortText(MAX_ERROR_CHARACTERS),
+    "Selects the jobs with this text in an error's stack trace.",
+  ),
   key: optional(text, "Selects the jobs with this key. It needs the `consume` permission."),
 };
 const id = optional(jobId, "Selects the job with this id.");

@@ -2,6 +2,7 @@
 
 import { equalBytes } from "../../../base/encoding/bytes.ts";
 import { optionalJsonText, serializeJson } from "../../../base/encoding/json_text.ts";
+import { errorMatcher } from "../../../protocol/jobs/error_filter.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { sentence, type Text } from "../../../base/text/sentence.ts";
 import { keepingPhrases } from "../../../client/jobs/warnings.ts";
@@ -218,23 +219,22 @@ function rateOf(rate: Input<"PUT /groups/{group}">["rate"]): JobGroupOptions["ra
 }
 
 function selectionOf(
-  { address, id, state, topic, error, key }: Input<"POST /groups/{group}/jobs/cancel">,
+  { address, id, state, topic, error, stack, key }: Input<"POST /groups/{group}/jobs/cancel">,
   times: JobRetryFilter,
 ): JobReference | JobRetryFilter {
-  const filter = { state, topic, error, ...times, ...key !== undefined && { key } };
+  const filter = { state, topic, error, stack, ...times, ...key !== undefined && { key } };
   return address ?? (id === undefined ? filter : { id });
 }
 
 /** Applies the conditions of a list to the one job that has the requested id. */
 function matches(job: JobDetails, conditions: JobFilter & { readonly after?: string }): boolean {
   const position = parseJobAddress(job.address);
-  const { state = job.state, topic = position.topic, error, after } = conditions;
+  const { state = job.state, topic = position.topic, error, stack, after } = conditions;
   const start = after === undefined ? null : parseJobAddress(after);
   const isAfterStart = start === null ||
     (byTopicPartition(position, start) || position.offset - start.offset) > 0;
-  const hasError = error === undefined ||
-    job.errors.flatMap(({ message, stack }) => [message, stack ?? ""])
-      .some((text) => text.toLowerCase().includes(error.toLowerCase()));
+  const hasError = (error ?? stack) === undefined ||
+    job.errors.some(errorMatcher(error ?? "", stack));
   const key = keyOf(conditions);
   const hasKey = key === null || (job.key !== null && equalBytes(job.key, key));
   return state === job.state && topic === position.topic && isAfterStart && hasError && hasKey;
