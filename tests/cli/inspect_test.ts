@@ -33,6 +33,7 @@ import { runCommandLine } from "../terminal/fake_terminal.ts";
 
 const commands: CommandTable = {
   inspect: () => import("../../cmd/inspect.ts"),
+  recover: () => import("../../cmd/recover.ts"),
   verify: () => import("../../cmd/verify.ts"),
 };
 
@@ -204,6 +205,49 @@ Deno.test("verify checks a broker's copy of the users, which the managers replac
   assertEquals(status, 0);
   assertStringIncludes(stdout, "harmless: Cannot trust users at offset 0");
 });
+
+Deno.test("verify checks each subdirectory of a server's directory", async () => {
+  const server = temporaryDirectory();
+  for (const part of ["manager", "broker", "broker-2"]) {
+    Deno.renameSync(dataDirectory(), join(server, part));
+  }
+  assertEquals(await run("verify", server), {
+    status: 0,
+    stdout: "",
+    stderr: `${server}: sound\n`,
+  });
+  for (const part of ["manager", "broker-2"]) damage(segmentFile(join(server, part)), -200, 0xff);
+  const { status, stdout } = await run("verify", server, "--json");
+  const parts = stdout.trimEnd().split("\n").map((line) => JSON.parse(line).file.split("/")[0]);
+  assertEquals([status, parts], [1, ["manager", "broker-2"]]);
+});
+
+Deno.test("verify fails on a file without receipts, before it connects", async () => {
+  const file = join(temporaryDirectory(), "receipts");
+  for (const content of ["", "\n", '{"topic":"t']) {
+    Deno.writeTextFileSync(file, content);
+    const { status, stderr } = await run("verify", "--receipts", file);
+    assertEquals(status, 1);
+    assertStringIncludes(stderr, "it has no receipt");
+  }
+});
+
+Deno.test(
+  "recover refuses root in another user's directory",
+  { ignore: Deno.uid() !== 0 },
+  async () => {
+    const server = temporaryDirectory();
+    const manager = join(server, "manager");
+    Deno.renameSync(dataDirectory(), manager);
+    Deno.chownSync(manager, 999, null);
+    const names = () => [...Deno.readDirSync(manager)].map(({ name }) => name).sort();
+    const before = names();
+    for (const path of [server, manager]) {
+      assertStringIncludes((await run("recover", path, "--accept-loss")).stderr, "sudo -u '#999'");
+    }
+    assertEquals(names(), before);
+  },
+);
 
 Deno.test("a path that is not a data directory is refused, and none is created", async () => {
   const root = temporaryDirectory();

@@ -144,7 +144,7 @@ export const diskAdviceMutants: readonly Mutant[] = [
   },
   {
     name: "scrubbing-skips-history-files",
-    file: "lib/consensus/multiraft/repair/scrub.ts",
+    file: "lib/consensus/multiraft/repair/log_scrub.ts",
     find: "machine.history!.verify(file);",
     put: "",
     breaks: "A damaged history file stays so until its checkpoint is damaged too.",

@@ -41,9 +41,9 @@ export const journalMutants: readonly Mutant[] = [
   },
   {
     name: "journal-replayed-out-of-place",
-    file: "lib/consensus/storage/journal/journal_replay.ts",
-    find: "return part.position === before.position + before.length;",
-    put: "return part.position >= before.position;",
+    file: "lib/consensus/storage/journal/journal_copies.ts",
+    find: "parts[at].position === parts[at - 1].position + parts[at - 1].length;",
+    put: "parts[at].position >= parts[at - 1].position;",
     breaks: "Bytes that are not contiguous are written as if they were.",
     killers: [DISK],
   },

@@ -160,7 +160,7 @@ export const replicaMutants: readonly Mutant[] = [
   {
     name: "rotted-checkpoint-is-fatal",
     file: "lib/consensus/multiraft/snapshots/checkpoints.ts",
-    find: "if (!isCorrupt(error) || this.isBase(meta)) throw error;",
+    find: "if (!isCorrupt(error) || !this.removeCorrupt(meta)) throw error;",
     put: "throw error;",
     breaks: "Corruption in a checkpoint that is not needed prevents the replica from starting.",
     killers: [SNAPSHOTS],

@@ -32,7 +32,8 @@ export function stampOf(
  */
 function hasPlausibleBirth(info: Deno.FileInfo): boolean {
   const bornAtMs = birthTimeOf(info) ?? 0;
-  return bornAtMs >= Number(info.mtime) - CREATION_MS && bornAtMs <= Number(info.ctime);
+  // Deno reports the last of these times in whole seconds.
+  return bornAtMs >= Number(info.mtime) - CREATION_MS && bornAtMs < Number(info.ctime) + 1_000;
 }
 
 export function birthTimeOf({ birthtime }: Deno.FileInfo): number | null {

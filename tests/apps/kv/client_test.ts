@@ -7,6 +7,8 @@ import { limits } from "../../../lib/base/limits.ts";
 import { kvApp } from "../../../lib/apps/kv/application.ts";
 import { type KvBackend, KvClient, kvRepl } from "../../../lib/apps/kv/client.ts";
 import type { WatchedChange } from "../../../lib/apps/kv/commands/watch.ts";
+import { clusterOf } from "../../../lib/cli/kv/kv.ts";
+import { bootstrapFlags } from "../../../lib/terminal/common_flags.ts";
 import type { Repl } from "../../../lib/terminal/repl.ts";
 import { STATUS } from "../../consensus/node/node_status.ts";
 import { Store } from "./store.ts";
@@ -89,6 +91,18 @@ Deno.test("a request whose response was lost is retried and applied once", async
   terminal.line.commandOutcomes = [{ after: "connection_closed" }, ...refusals];
   assertEquals(await terminal.type("set a 1"), { ok: true, op: "set", key: "a", revision: 1 });
   assertEquals(terminal.store.machine.revision, 1);
+});
+
+Deno.test("a full disk is reported as such", async () => {
+  const terminal = new Terminal();
+  terminal.line.commandOutcomes = always({ before: "disk_full" });
+  assertEquals((await terminal.type("set a 1")).code, "disk_full");
+});
+
+Deno.test("without words or flags, the command is a client of the default servers", () => {
+  const defaults = bootstrapFlags.bootstrap.default.split(",");
+  assertEquals(clusterOf({ flags: {}, rawFlags: {}, words: [] }), defaults);
+  assertEquals(clusterOf({ flags: { id: "k1" }, rawFlags: { id: "k1" }, words: [] }), undefined);
 });
 
 Deno.test("unavailable is reported only if nothing was changed", async () => {

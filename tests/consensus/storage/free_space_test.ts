@@ -4,6 +4,7 @@ import { assert, assertEquals } from "@std/assert";
 import { statfsSync } from "node:fs";
 import { blockBytesOf } from "../../../lib/base/platform/deno_block_size.ts";
 import { denoFiles } from "../../../lib/base/platform/deno_files.ts";
+import { nodeFiles } from "../../../lib/base/platform/system_node_files.ts";
 import { FileDisk } from "../../../lib/consensus/storage/disks/system_file_disk.ts";
 import { findProgram, outputOf } from "../../../tools/harness/programs.ts";
 
@@ -23,4 +24,11 @@ Deno.test("the block size is the one that `stat` prints", { ignore: stat === nul
   const printed = await outputOf([stat!, "--file-system", "--format=%S", DIRECTORY]);
   assertEquals(blockBytesOf(DIRECTORY), Number(printed));
   assertEquals(blockBytesOf(`${DIRECTORY}/missing`), null);
+});
+
+Deno.test("under Node.js too, the block size is the one that `stat` prints", {
+  ignore: stat === null,
+}, async () => {
+  const printed = await outputOf([stat!, "--file-system", "--format=%S", DIRECTORY]);
+  assertEquals(nodeFiles(null).blockBytesOf(DIRECTORY), Number(printed));
 });
