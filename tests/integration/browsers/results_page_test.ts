@@ -276,7 +276,7 @@ async function readWithoutHistory(page: Page, url: string): Promise<void> {
   assert(!/not kept|no longer stored/.test(await page.innerText(".job")));
   await page.goto(`${url}/search?text=nowhere`);
   await page.waitForSelector(".note.empty:has-text('some jobs could not be searched')");
-  await page.waitForSelector(".omissions li:has-text('images.history')");
+  await page.waitForSelector(".omissions li:has-text('The history of images was not searched')");
 }
 
 skippedIf(path === null).test(
