@@ -90,9 +90,8 @@ export const managerFlags = {
   },
   groupRetention: {
     type: "duration",
-    default: "7d",
     help: "how long a group may have no members before it and its offsets are deleted; 0 means " +
-      "never",
+      "never (default: 7d for the groups of Kafka's clients, and never for others)",
   },
   defaultRetentionTime: {
     type: "duration",
@@ -210,7 +209,7 @@ export function managerSettings(
     },
     maintenance: { replaceAfterMs: flags.replaceAfter, rebalancing: flags.rebalance },
     maxPartitions: flags.maxPartitions,
-    groupRetentionMs: flags.groupRetention,
+    groupRetentionMs: flags.groupRetention ?? null,
     defaultRetentionMs: flags.defaultRetentionTime,
     // A token marks a server that is no experiment, so an empty directory may mean a lost disk.
     startsClosed: flags.startClosed ?? flags.tokenFile !== undefined,

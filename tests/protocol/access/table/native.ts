@@ -13,9 +13,11 @@ import { changeManagersMethod } from "../../../../lib/manager/change_managers.ts
 import { levelMethod } from "../../../../lib/manager/cluster_level.ts";
 import * as protocol from "../../../../lib/protocol/mod.ts";
 import {
+  confirmMethod,
   consumerPositionMethod,
   deleteConsumerMethod,
   dequeueMethod,
+  holdMethod,
 } from "../../../../lib/protocol/registrations/broker_methods.ts";
 import {
   registerMethod,
@@ -508,6 +510,8 @@ const partitionRows: readonly Row[] = [
       error === null || errorFromWire(error as unknown as WireError).code !== "not_authorized",
   }),
   row(CONSUME, dequeueMethod, { consumer: 1, sequence: 0 }),
+  row(CONSUME, holdMethod, { consumer: 1 }),
+  row(CONSUME, confirmMethod, { consumer: 1, offset: 0 }),
   row(CONSUME, consumerPositionMethod, { consumer: 1 }),
   row(CONSUME, deleteConsumerMethod, { consumer: 1 }),
   row(ADMIN, protocol.surveyMethod, {}),
