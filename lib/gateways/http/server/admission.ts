@@ -37,6 +37,7 @@ const MESSAGE_PERMISSIONS: { readonly [route: string]: Permission } = {
   "GET /topics/{topic}/partitions/{partition}/messages": "consume",
   "GET /topics/{topic}/partitions/{partition}/offset": "consume",
   "GET /size": "consume",
+  "GET /dashboard/message": "consume",
   "GET /dashboard/messages": "consume",
   "GET /dashboard/search": "consume",
 };
