@@ -145,6 +145,10 @@ export async function showUsersTerms({ page, url, api, client, run }: Scene): Pr
   await run(["group", "reset", "billing:v2", "--topic", "large", "--to", "earliest"]);
   await page.click("td a:text-is('billing:v2')");
   await page.waitForSelector("h2:text-is('billing:v2')");
+  await api.sendWithRetries("PUT /groups/mail", { retries: 3, declaration: true });
+  await api.sendWithRetries("PUT /groups/mail", { retries: 7, declaration: false });
+  await page.goto(`${url}/jobs/mail/settings`);
+  await page.waitForSelector(".overrides dd:has-text('7 (the code has 3)')");
   const lock = await client.lock("report");
   await page.goto(`${url}/store`);
   await page.waitForSelector(`.locks td:has-text('${Deno.hostname()}:${Deno.pid} ')`);
