@@ -61,6 +61,18 @@ groups:
             The cluster may not survive a second failure. Check the routes and firewalls between
             the two, in both directions.
 
+      - alert: TrilogSecondServerIsOutOfSync
+        expr: |
+          max by (job, server) (trilog_groups_unprotected{cause="out_of_sync"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.server }} acknowledges writes alone"
+          description: >-
+            The second of two servers does not store new writes, so the loss of the first disk
+            would lose them. Check that the second server is running and has disk space.
+
       - alert: TrilogClustersConflict
         expr: |
           max by (job, server) (trilog_cluster_conflict) == 1
@@ -255,6 +267,17 @@ groups:
           description: >-
             The only replica of a log has corrupt entries. A partition stops when a client reads
             them. Run `trilog explain`, and check the disk.
+
+      - alert: TrilogDiskHasDamagedAFile
+        expr: |
+          min by (job, server) (trilog_since_mended_damage_seconds) < 86400
+        labels:
+          severity: warning
+        annotations:
+          summary: "Server {{ $labels.server }} has mended a damaged file"
+          description: >-
+            A server has found a damaged file, and has mended it without loss. The next damage may
+            lose data. Check the disk, and make sure that you have a recent backup.
 
       - alert: TrilogLogLinesWereDropped
         expr: |
