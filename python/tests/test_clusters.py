@@ -321,4 +321,7 @@ def test_readers_watches_and_locks_notice_a_restore(tmp_path, name, form):
                 assert successor.token > lock.token and not lock.release()
             reader = client.reader(name, 0, offset=0, on_loss=lambda *ends: losses.append(ends))
             assert [next(reader).json() for _ in range(2)] == ["saved", "new"]
-            assert losses == [(1, int(heir.rpartition("/")[2]))]
+            assert losses == []
+            reader = client.reader(name, 0, offset=2, on_loss=lambda *ends: losses.append(ends))
+            assert next(reader).json() == "new"
+            assert losses == [(2, int(heir.rpartition("/")[2]))]

@@ -72,6 +72,8 @@ function contentOf(file: string): string[] {
   const shortened = (_: string, value: unknown) =>
     value instanceof Uint8Array ? `${value.length} bytes, CRC ${crc32(value)}` : value;
   return [...readBackup(file)].flatMap((part): unknown[] => {
+    // Without a routine, the previous release saves no origins.
+    if (part.kind === "origin") return [];
     if (part.kind === "batch") return [...recordsOf(part.bytes)];
     if (part.kind === "ages") return [{ ...part, ages: part.ages.map(({ to }) => to) }];
     return [part.kind === "cluster" ? { ...part, takenAtMs: 0 } : part];

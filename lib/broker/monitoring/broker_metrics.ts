@@ -9,7 +9,7 @@ import { metric, MetricCollector } from "../../base/metric_catalog.ts";
 import { Histogram, type MetricFamily } from "../../base/metrics.ts";
 import { field, readBatchHeader } from "../../protocol/batch/batch_header.ts";
 import { recordsAsStored } from "../../protocol/batch/batch_reader.ts";
-import { beyondEnd, lossesAhead, type ProduceResponse } from "../../protocol/mod.ts";
+import { beyondEnd, type ProduceResponse, reportedLosses } from "../../protocol/mod.ts";
 import type { DequeueResponse } from "../../protocol/registrations/broker_methods.ts";
 import type { OffsetMetrics } from "./offset_metrics.ts";
 import { missingRoomBytes, segmentsOf } from "../retention/round_boundaries.ts";
@@ -188,7 +188,7 @@ function partitionFamilies(
       }
       const beyond = beyondEnd(offset ?? 0, endOffset);
       if (beyond > 0) gauges.add("trilog_group_beyond_end", groupLabels, beyond);
-      const losses = lossesAhead(partition.lostRanges, offset ?? startOffset);
+      const losses = reportedLosses(partition.gaps, offset ?? startOffset);
       if (losses.length > 0) gauges.add("trilog_group_losses", groupLabels, losses.length);
     }
     for (const { group, next, oldestOpen, open } of work.slice(0, seriesLeft)) {

@@ -3,6 +3,7 @@
  * ones without an index.
  */
 
+import { reportedLosses } from "../../protocol/topics/epoch_offsets.ts";
 import { binarySearch } from "../../base/collections/binary_search.ts";
 import { type Clock, yieldToEventLoop } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
@@ -221,9 +222,10 @@ class PartitionSearch {
   private passEmpty(offset: number): void {
     const { position } = this;
     if (offset >= position) return;
+    // A history reports a restore with a gap of its own.
     const ranges = this.request.history === null
       ? [{ from: offset, to: position }]
-      : this.partition.lostRanges.toReversed();
+      : reportedLosses(this.partition.gaps, 0).toReversed();
     for (const { from, to } of ranges) {
       this.noteAbsent(Math.max(from, offset), Math.min(to, position));
     }

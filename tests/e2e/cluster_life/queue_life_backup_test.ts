@@ -1,5 +1,6 @@
 /** These tests back up a whole cluster and restore it into another cluster. */
 
+import { movedToRange } from "../../../lib/protocol/mod.ts";
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { existsSync } from "@std/fs";
 import { assertFails, eventually, processes } from "../../../tools/harness/harness.ts";
@@ -127,7 +128,10 @@ processes.test("settings of topics and work groups are restored, and a cluster a
   assertEquals(await settings(copy, "jobs"), await settings(source, "jobs"));
   const described = async (cluster: QueueCluster) => {
     const { settings, lanes } = await cluster.json("group", "describe", "mail");
-    return { settings, lanes };
+    // The restore has moved the offsets at the end of the topic into another range.
+    const comparable = (_: string, value: unknown) =>
+      typeof value === "number" ? movedToRange(value, 0) : value;
+    return { settings, lanes: JSON.parse(JSON.stringify(lanes, comparable)) };
   };
   await eventually("both homes to know the end of the topic", async () => {
     const [restored, original] = [await described(copy), await described(source)];

@@ -233,6 +233,8 @@ Deno.test("a restore keeps the entries, copies none again, and adds a gap after 
   assertEquals([entries.slice(0, 2), entries.length], [before.entries, 3]);
   assertEquals(gaps.map(({ reason }) => reason), ["restored"]);
   assertEquals(gaps[0].fromMs, Math.min(gaps[0].toMs, entries[1].summary.endedAtMs));
+  const { jobs, omissions } = await restored.settle(client.queue("q").search({}));
+  assertEquals([jobs.length, omissions.length], [3, 1]);
 });
 
 Deno.test("a restore has one gap, even if several passes find it", async () => {

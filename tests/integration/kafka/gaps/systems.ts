@@ -102,7 +102,7 @@ async function filledTrilogs(harness: Harness): Promise<System[]> {
   }, STALL_MS);
   const backup = harness.temporaryPath("backup");
   await run(trilog, "cluster", "backup", backup);
-  await run(restored, "cluster", "restore", backup);
+  await run(restored, "cluster", "restore", backup, "--rehearsal");
   for (const [place, message] of trilog.writer.written) restored.writer.written.set(place, message);
   await restored.recordEndOffsets();
   return [trilog, restored];
