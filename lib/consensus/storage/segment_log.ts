@@ -33,7 +33,14 @@ import { indexName, joinPath, segmentPath } from "./directory/layout.ts";
 import { RECORD_HEADER_BYTES, RecordKind, RecordWriter } from "./record.ts";
 import { type RecoveredLog, recoverLog } from "./recovery/recovery.ts";
 import { Reserve } from "./disks/reserve.ts";
-import { addBase, addHardState, createSegment, type Segment, type SegmentFile } from "./segment.ts";
+import {
+  addBase,
+  addHardState,
+  createSegment,
+  readHead,
+  type Segment,
+  type SegmentFile,
+} from "./segment.ts";
 import {
   encodeIndexFile,
   headerAfter,
@@ -41,7 +48,7 @@ import {
   membershipOf,
   writeIndexFile,
 } from "./segment_index.ts";
-import { corrupt } from "./recovery/corrupt_file.ts";
+import { collectFault, corrupt } from "./recovery/corrupt_file.ts";
 import { SegmentCheck } from "./recovery/segment_check.ts";
 import { SegmentRepair } from "./recovery/segment_repair.ts";
 import { SegmentFiles } from "./segment_reader.ts";
@@ -441,6 +448,13 @@ class SegmentLog implements LogStore {
       yield cost;
       if (this.isClosed || this.active !== active) return;
     }
+  }
+
+  hasReadableHeaders(): boolean {
+    const { logDir } = this;
+    return this.segments.every((segment) =>
+      collectFault([], logDir.directory, () => readHead(logDir, segment)) !== null
+    );
   }
 
   restoreFromJournal(): boolean {

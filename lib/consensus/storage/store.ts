@@ -223,6 +223,8 @@ export interface RepairableLog {
    * closed. A step throws `corrupt`, or `disk_full` if no file descriptor is free.
    */
   checkNewestSegment(): Generator<number, void, void>;
+  /** Reads the headers of all segments. Returns false if one is unreadable, so that the log may not open. */
+  hasReadableHeaders(): boolean;
   /** Rewrites the damaged bytes of which the journal has a copy, and returns whether there were any. */
   restoreFromJournal(): boolean;
   /**

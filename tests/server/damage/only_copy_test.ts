@@ -32,6 +32,14 @@ Deno.test("a stop saves the store, the metadata and the identities from memory",
   await assertLosesNothing(server, "stop");
 });
 
+Deno.test("a stop deletes the segments of a state whose headers are damaged", async () => {
+  const server = await written(WITHOUT_JOURNAL);
+  for (const place of [server.find("key item-1;"), server.find("stream", "manager")]) {
+    server.damage({ ...place, position: 80 });
+  }
+  await assertLosesNothing(server, "stop");
+});
+
 Deno.test("after a stop, a damaged message or job costs only its batch", async () => {
   const server = await written(WITHOUT_JOURNAL);
   const damaged = ["message item-1;", "waiting item-2;"];

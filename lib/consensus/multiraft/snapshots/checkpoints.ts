@@ -476,6 +476,10 @@ export class Checkpoints {
     this.incomplete = null;
   }
 
+  get isTrimming(): boolean {
+    return this.trimming;
+  }
+
   /** Whether a checkpoint is being written or waits for that. */
   get isBusy(): boolean {
     return this.task !== null || this.waiting.length > 0;

@@ -18,6 +18,8 @@ const POLL_MS = 2;
 export class StopCheckpoints {
   /** The replicas with a checkpoint, in the order in which they write it. */
   private readonly replicas: Replica[] = [];
+  /** The logs that can be opened again only if all their present segments are deleted. */
+  private readonly damaged: Replica[] = [];
   private readonly startMs: number;
 
   /**
@@ -44,6 +46,11 @@ export class StopCheckpoints {
     const endMs = this.clock.monotonicMs() + durationMs;
     for (const replica of replicas) {
       if (this.clock.monotonicMs() >= endMs) return;
+      const { checkpoints, repair, store } = replica;
+      if (repair.isOnlyReplica && checkpoints.holdsOnlyState && !store.hasReadableHeaders()) {
+        checkpoints.keepsOnlyNewest = () => true;
+        this.damaged.push(replica);
+      }
       if (replica.checkpointForStop()) this.replicas.push(replica);
     }
   }
@@ -72,7 +79,8 @@ export class StopCheckpoints {
       // A leader that is stopping appends nothing that could complete its checkpoint.
       const hasWaitingFollower = this.leftMs(FOLLOWER_FRACTION) > 0 &&
         this.replicas.some(({ isLeader, checkpoints }) => !isLeader && checkpoints.isUnfinished);
-      if (writing === undefined && !hasWaitingFollower) return;
+      const isTrimming = this.damaged.some(({ checkpoints }) => checkpoints.isTrimming);
+      if (writing === undefined && !hasWaitingFollower && !isTrimming) return;
       writing?.checkpoints.resumeWriting();
       await sleep(this.clock, POLL_MS);
     }
