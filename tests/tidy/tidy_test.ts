@@ -103,7 +103,7 @@ const BANS: readonly Ban[] = [
     what: "console (take a Logger or a Terminal)",
     pattern: /\bconsole\./,
     scope: /^(lib|cmd)\/|^main\.ts$/,
-    allowed: /^lib\/client\/system_stderr\.ts$/,
+    allowed: /^lib\/base\/logging\/system_stderr\.ts$/,
   },
 ];
 

@@ -3,6 +3,7 @@
 import { createLogger, type Logger } from "../../base/logging/logger.ts";
 import { randomIdentity, systemRandom } from "../../base/system_random.ts";
 import { systemClock as clock } from "../../base/time/system_clock.ts";
+import { printToStderr } from "../../base/logging/system_stderr.ts";
 import { bindSockets } from "../../consensus/net/tcp_bound.ts";
 import { withNeededSpace } from "../../consensus/storage/disks/needed_space.ts";
 import { openSystemDisk } from "../../consensus/storage/disks/system_disk.ts";
@@ -74,7 +75,7 @@ export async function startOnSystem<M extends Machine>(
 /** Without the user's function, only warnings and errors are logged, to stderr. */
 function loggerFor(log: NodeOptions<Machine>["log"]): Logger {
   // An error of the user's function must not interrupt the code that logs.
-  const write = (line: string) => queueMicrotask(() => (log ?? console.error)(line.trimEnd()));
+  const write = (line: string) => queueMicrotask(() => (log ?? printToStderr)(line.trimEnd()));
   const level = log === undefined ? "warn" : "info";
   return createLogger({ level, format: "text", clock, write, wording: PROGRAM_WORDING });
 }
