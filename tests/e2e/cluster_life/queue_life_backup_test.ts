@@ -1,6 +1,5 @@
 /** These tests back up a whole cluster and restore it into another cluster. */
 
-import { movedToRange } from "../../../lib/protocol/mod.ts";
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { existsSync } from "@std/fs";
 import { assertFails, eventually, processes } from "../../../tools/harness/harness.ts";
@@ -130,7 +129,7 @@ processes.test("settings of topics and work groups are restored, and a cluster a
     const { settings, lanes } = await cluster.json("group", "describe", "mail");
     // The restore has moved the offsets at the end of the topic into another range.
     const comparable = (_: string, value: unknown) =>
-      typeof value === "number" ? movedToRange(value, 0) : value;
+      typeof value === "number" ? value % 1e12 : value;
     return { settings, lanes: JSON.parse(JSON.stringify(lanes, comparable)) };
   };
   await eventually("both homes to know the end of the topic", async () => {
