@@ -279,11 +279,19 @@ export const raftMutants: readonly Mutant[] = [
   {
     name: "joint-commit-by-new-voters",
     file: "lib/consensus/raft/commit.ts",
-    find: "const index = quorumValue(core.membership, core.matchOf);",
+    find: "const stored = quorumValue(core.membership, core.matchOf);",
     put:
-      "const index = quorumValue({ voters: core.membership.voters, outgoing: [] }, core.matchOf);",
+      "const stored = quorumValue({ voters: core.membership.voters, outgoing: [] }, core.matchOf);",
     breaks: "In a joint configuration, the new voters alone can commit.",
     killers: [RANDOM],
+  },
+  {
+    name: "only-voter-commits-alone",
+    file: "lib/consensus/raft/commit.ts",
+    find: "const index = limitToLearners(core, leadership, stored);",
+    put: "const index = stored;",
+    breaks: "The first of two servers acknowledges a write that the second has not stored.",
+    killers: ["tests/server/two_servers_test.ts"],
   },
   {
     name: "joint-vote-by-new-voters",

@@ -69,7 +69,8 @@ export function advanceCommit(core: Core, leadership: Leadership): void {
   // An old leader may still serve reads under its lease, and a commit now would make those reads
   // stale.
   if (core.nowMs < leadership.leaseWaitUntilMs) return;
-  const index = limitToLearners(core, leadership, quorumValue(core.membership, core.matchOf));
+  const stored = quorumValue(core.membership, core.matchOf);
+  const index = limitToLearners(core, leadership, stored);
   if (index <= log.commit || log.termAt(index) !== core.term) return;
   const before = log.commit;
   log.commitTo(index);

@@ -41,6 +41,7 @@ export class App extends Component<{ readonly about: () => void }, AppState> {
   override state: AppState = { theme: "auto", copyOutcome: null, more: false, shown: 0 };
   private readonly player = new Player(() => this.setState({}));
   private lastFrameMs = 0;
+  private copiedAtMs = 0;
   private readonly reducedMotion = browser.matchMedia("(prefers-reduced-motion: reduce)").matches;
 
   override componentDidMount(): void {
@@ -56,6 +57,9 @@ export class App extends Component<{ readonly about: () => void }, AppState> {
     if (!this.reducedMotion || elapsedMs >= REDUCED_MOTION_FRAME_MS) {
       this.lastFrameMs = nowMs;
       if (this.player.playing) await this.playFrame(elapsedMs);
+    }
+    if (this.state.copyOutcome !== null && nowMs - this.copiedAtMs > COPY_OUTCOME_MS) {
+      this.setState({ copyOutcome: null });
     }
     browser.requestAnimationFrame(this.frame);
   };
@@ -115,7 +119,7 @@ export class App extends Component<{ readonly about: () => void }, AppState> {
     this.updateUrl();
     const show = (copyOutcome: string) => {
       this.setState({ copyOutcome });
-      setTimeout(() => this.setState({ copyOutcome: null }), COPY_OUTCOME_MS);
+      this.copiedAtMs = this.lastFrameMs;
     };
     // A page has no clipboard if it is served over plain HTTP from another machine.
     const written = browser.navigator.clipboard?.writeText(browser.location.href) ??
