@@ -15,13 +15,6 @@ import type { GenerationReservations } from "./generation_reservations.ts";
 
 export type GroupRetention = ResponseOf<typeof groupsImportedMethod>;
 
-/** Returns the retention for the value of `--group-retention`, which is null if it was not given. */
-export function groupRetentionOf(givenMs: number | null): GroupRetention {
-  return { retentionMs: givenMs ?? DEFAULT_RETENTION_MS, isDefault: givenMs === null };
-}
-
-/** Kafka's default of `offsets.retention.minutes`. */
-const DEFAULT_RETENTION_MS = 7 * 24 * 3_600_000;
 /**
  * A new leader deletes no expired group for this long. If its clock were ahead, it would delete
  * every group that happens to be empty, and the delay gives an operator time to correct the clock.

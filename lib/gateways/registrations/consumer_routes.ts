@@ -108,6 +108,8 @@ export class ConsumerRoutes {
 
   private confirm(exchange: Exchange, done: NonNullable<ConsumeInput["done"]>): Promise<unknown> {
     return this.registrations.use(exchange, "consumer", (consumer) => {
+      // A request that is refused for its own partition must confirm nothing.
+      requestedPartition(consumer, exchange);
       requireOwnPartition(consumer, done.partition);
       const request = { consumer: consumer.id, offset: done.offset };
       return this.callPartition({ consumer, exchange }, done.partition, confirmMethod, request);

@@ -7,7 +7,7 @@
 import { ResponseThrottle } from "../../base/load/response_throttle.ts";
 import { NativeGroupCoordinator } from "../../coordinator/consumer_groups/native_group_coordinator.ts";
 import { ClassicGroupCoordinator } from "../../coordinator/consumer_groups/classic_group_coordinator.ts";
-import { groupRetentionOf } from "../../coordinator/consumer_groups/group_expiry.ts";
+import { groupRetentionOf } from "../../manager/group_retention.ts";
 import type { ExtensionContext } from "../../manager/extension.ts";
 import { serveGroupExport } from "../migrations/group_export.ts";
 import { GroupForwarder } from "./group_forwarding.ts";

@@ -5,7 +5,7 @@
 
 import { batched } from "../../base/collections/batched.ts";
 import { coordinatorPartitionOf } from "../../client/connection/coordinators.ts";
-import { groupRetentionOf } from "../../coordinator/consumer_groups/group_expiry.ts";
+import { groupRetentionOf } from "../../manager/group_retention.ts";
 import { GENERATIONS } from "../../manager/metadata/groups/groups.ts";
 import {
   encodeGroupForImport,

@@ -2,7 +2,6 @@
 
 import base64
 import dataclasses
-import re
 
 from . import _redirection
 from ._async_transport import AsyncTransport
@@ -13,6 +12,9 @@ from ._options import Fields
 from ._records import Message
 from ._requests import Operation, Request, addition, request_id
 from ._transport import Transport
+
+#: How `--max-level 9` and release 0.10.0 refuse `hold`. The plain request repeats other refusals.
+_CODES_WITHOUT_HOLDING = ("unsupported_version", "invalid_argument")
 
 
 def _only(partition: int | None) -> Fields:
@@ -47,12 +49,6 @@ class _Registration:
         yield from self._send(Request("DELETE", f"/{role}", {f"{role}_id": self.id}))
 
 
-def _lacks_holding(error: TrilogError) -> bool:
-    """Servers at feature level 9 refuse the request, and those of 0.10.0 do not know its fields."""
-    is_unknown = error.code == "invalid_argument" and re.search(r"\b(hold|done)\b", str(error))
-    return error.code == "unsupported_version" or bool(is_unknown)
-
-
 class _Consumer(_Registration):
     def __init__(
         self, transport: Transport | AsyncTransport, topic: str, id: int, held: HeldMessages
@@ -69,7 +65,7 @@ class _Consumer(_Registration):
         try:
             response = yield from self._consume(holding)
         except TrilogError as error:
-            if not _lacks_holding(error):
+            if error.code not in _CODES_WITHOUT_HOLDING:
                 raise
             response, holds = (yield from self._consume({**fields, **request_id()})), False
         self._held.drop(self.id)

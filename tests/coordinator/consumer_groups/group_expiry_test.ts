@@ -3,14 +3,12 @@
 import { assertEquals } from "@std/assert";
 import { HIGHEST_LEVEL, SERVED_LEVEL } from "../../../lib/base/levels.ts";
 import { limits } from "../../../lib/base/limits.ts";
-import {
-  GroupExpiry,
-  groupRetentionOf,
-} from "../../../lib/coordinator/consumer_groups/group_expiry.ts";
+import { GroupExpiry } from "../../../lib/coordinator/consumer_groups/group_expiry.ts";
 import {
   COORDINATOR_SHARE,
   MembershipState,
 } from "../../../lib/coordinator/consumer_groups/membership_state.ts";
+import { groupRetentionOf } from "../../../lib/manager/group_retention.ts";
 import { decodeCommandResult, encodeCommand } from "../../../lib/manager/metadata/command.ts";
 import { reserveGeneration } from "../../../lib/manager/metadata/groups/groups.ts";
 import { GroupCluster } from "./group_cluster.ts";
