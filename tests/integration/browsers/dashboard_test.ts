@@ -127,7 +127,7 @@ inBrowser.test("killed brokers and managers are shown at once, even with more ta
   // The most recent point in the history may have been recorded while a server was slow.
   await eventually("the past to have it", async () => {
     for (const key of ["End", "ArrowLeft"]) await history.press(".timeline svg", key);
-    assertMatch((await history.textContent(".headline"))!, /\d: .*Broker b2 may be down/s);
+    assertMatch((await history.textContent(".headline"))!, /UTC\S*: .*Broker b2 may be down/s);
     return true;
   }, 2 * TIMEOUT_MS);
   await history.close();
