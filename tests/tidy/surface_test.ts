@@ -15,8 +15,8 @@ const WITHDRAWN = [
   /^flag consume --on-(out-of-range|behind=error)/,
   /^flag group set --(no-steps|no-workflow|(no-)?early-delivery) /,
   /^export client JobGroupSettings\.earlyDelivery$/,
-  // The release marks this method as internal.
-  /^export client JobGroup\.register$/,
+  // The release marks these as internal.
+  /^export client (JobGroup\.register|LockOptions\.label)$/,
   // The route tolerates this name, which has never had an effect, because its path has the topic.
   /^http POST \S+\/take topic_name$/,
 ];
