@@ -145,7 +145,9 @@ export function produceLines(
       await client.topic(args.topic),
       delayOf(schedule, clock.wallMs()),
     );
-    if (conflict !== null) printError(terminal, `warning: ${conflict}`);
+    if (conflict !== null) {
+      throw new TrilogError("invalid_argument", `Cannot delay the messages: ${conflict}`);
+    }
     const limit = new TopicLimit(client, args.topic);
     const batches = limit.lines(inputOf(flags, terminal), (max) => maxLineBytes(flags, max));
     const toMessage = limit.checking(readMessage);

@@ -10,6 +10,10 @@ processes.test("errors, limits and a pause survive when all brokers are killed (
   const limits = ["--rate", "100/s", "--concurrency", "2", "--timeout", "5m", "--retries", "0"];
   assertMatch(await cluster.runOk([...set, "--topic", "t", ...limits]), /^created work group g/);
   await cluster.runOk(["produce", "t", "--id", "w-42"], "welcome\n");
+  await cluster.runOk(["topic", "create", "brief", "--retention-time", "1h"]);
+  const tooLate = await cluster.run(["produce", "brief", "--delay", "2h"], "lost\n");
+  assertMatch(tooLate.stderr, /Cannot delay the messages: .* may be deleted before it is due/);
+  assertEquals(await cluster.runOk(["consume", "brief"]), "");
   await cluster.runOk(["produce", "t", "--delay", "1h"], "later\n");
   const failing = ["sh", "-c", "echo connection timeout >&2; exit 3"];
   const work = ["work", "t", "--group", "g", "--max", "1", "--bootstrap", cluster.bootstrap];
