@@ -215,6 +215,7 @@ export class World {
       ...readSummary(file),
       isRehearsal: scope.isRehearsal,
       keepsAges: scope.keepsAges,
+      acceptsLoss: scope.acceptsLoss,
     };
     const summary = scope.only
       ? await this.settle(selectForCluster(client, whole, scope.only))

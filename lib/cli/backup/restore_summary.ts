@@ -45,6 +45,8 @@ export interface RestoreScope {
   readonly isRehearsal?: boolean;
   /** Whether retention continues from the ages in the backup. It is not part of the restore id. */
   readonly keepsAges?: boolean;
+  /** Whether job ids are omitted if the servers have no room. It is not part of the restore id. */
+  readonly acceptsLoss?: boolean;
   /** Whether a backup that has only settings and users is refused. */
   readonly requiresData?: boolean;
   /** The names of the queues and topics to restore beside those that the cluster has. */

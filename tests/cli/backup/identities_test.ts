@@ -179,8 +179,11 @@ Deno.test("a file is refused if its ids are out of order or beyond its messages"
   }
 });
 
-Deno.test("a restore warns of the ids for which there is no room", async () => {
+Deno.test("a restore omits the ids for which there is no room only with --accept-loss", async () => {
   const world = await World.start(5, { ...ONE_SERVER, limits: { ...DEFAULT_LIMITS, jobIds: 2 } });
-  assertMatch((await world.restore(fileWithIds(0, 1, 2))).join(), /some job ids of t are omitted/);
+  const file = fileWithIds(0, 1, 2);
+  await rejectsWith("storage_full", () => world.restore(file), "add --accept-loss");
+  const warnings = await world.restore(file, { acceptsLoss: true });
+  assertMatch(warnings.join(), /some job ids of t are omitted/);
   assertEquals(world.leaderOf("t").served.machine.ids.size, 2);
 });

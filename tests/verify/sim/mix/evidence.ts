@@ -125,7 +125,7 @@ export const EVIDENCE: Readonly<Record<ExceptionName, Evidence>> = {
 
   omitted_ids: {
     file: "cli/backup/identities_test.ts",
-    test: "a restore warns of the ids for which there is no room",
+    test: "a restore omits the ids for which there is no room only with --accept-loss",
   },
   same_range: {
     file: "cli/backup/identities_test.ts",
