@@ -6,18 +6,15 @@ import { changeTopic } from "../../lib/client/topic_changes.ts";
 import { HOLD_IDS } from "../../lib/protocol/mod.ts";
 import { failure, smallScenario } from "../coordinator/jobs/results/scenario.ts";
 
-Deno.test("the hold may be lifted only for further partitions, and once all jobs have finished", () =>
+Deno.test("the hold may be lifted only once all jobs have finished", () =>
   smallScenario(async ({ client }) => {
     const queue = client.queue("mail", { partitions: 2 });
     const job = await queue.add(1, { id: "a" });
-    assertEquals(await mayLiftHold(client, "mail", 3), false);
+    assertEquals(await mayLiftHold(client, "mail"), false);
     const worker = queue.process(() => {});
     await job.result();
     await worker.stop();
-    assertEquals([await mayLiftHold(client, "mail", 2), await mayLiftHold(client, "mail", 3)], [
-      false,
-      true,
-    ]);
+    assertEquals(await mayLiftHold(client, "mail"), true);
   }));
 
 Deno.test("the hold returns after the change, even a refused one, unless that has ended it", () =>

@@ -122,7 +122,7 @@ export const MANAGER_REFUSALS = {
   topic_holds_ids: {
     code: "invalid_argument",
     text:
-      "Cannot add partitions to {topic|topic}: it holds the ids of unfinished jobs, and each of those could then start a second job. `trilog topic alter {topic|argumentWord} --partitions N` adds them once no job is unfinished. Before that, if no repeated id is expected, run `trilog topic alter {topic|argumentWord} --hold-ids off`, add the partitions, and run `trilog topic alter {topic|argumentWord} --hold-ids on`",
+      "Cannot add partitions to {topic|topic}: it holds the ids of unfinished jobs, and each of those could then start a second job. `trilog topic alter {topic|argumentWord} --partitions N` adds them once no job is unfinished and its ids have expired. Before that, if no repeated id is expected, add --accept-loss to that command",
   },
   no_broker_yet: {
     code: "unavailable",

@@ -8,9 +8,8 @@ import type { TopicChange } from "../../client/topic_changes.ts";
 import { HOLD_IDS } from "../../protocol/mod.ts";
 import { countUnfinishedJobs } from "./unfinished_jobs.ts";
 
-/** Returns whether a topic has fewer partitions than `count`, and is known to have no unfinished job. */
-export async function mayLiftHold(client: Client, topic: string, count: number): Promise<boolean> {
-  if (count <= (await client.topic(topic)).partitions.length) return false;
+/** Returns whether a topic is known to have no unfinished job. */
+export async function mayLiftHold(client: Client, topic: string): Promise<boolean> {
   const jobs = await countUnfinishedJobs(client, [topic]);
   return !("failure" in jobs) && jobs.unfinished === 0;
 }

@@ -32,8 +32,8 @@ import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import type { QueueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
 import { right, tableLines } from "../../terminal/table.ts";
-import { jobIdWarning } from "./job_id_warning.ts";
 import { changeWithoutHold, mayLiftHold } from "./lifted_hold.ts";
+import { refuseMovedJobs } from "./moved_jobs.ts";
 import { undeleteAdvice } from "../../client/queues/queue_setup.ts";
 import { printError, printResult, printResults } from "../../terminal/terminal.ts";
 import {
@@ -56,7 +56,7 @@ import { withClient } from "../shared/queue_client.ts";
 import { missingTopicReason } from "../../client/connection/missing_topics.ts";
 import { deleteHistory, historyOfQueue } from "./queue_history.ts";
 import { listed } from "../../base/text/listed.ts";
-import { countUnfinishedJobs, jobCountText } from "./unfinished_jobs.ts";
+import { countUnfinishedJobs, jobCountText, QUEUE_COUNT_TIMEOUT_MS } from "./unfinished_jobs.ts";
 
 const autoCreate = {
   type: "choice",
@@ -171,9 +171,11 @@ export const alterFlags = {
     type: "integer",
     min: 1,
     max: limits.topicPartitions,
-    help:
-      "new number of partitions, which can only be increased; a queue or an event must have no " +
-      "unfinished jobs, and the topic must not be compacted",
+    help: "new number of partitions, which can only be increased; the topic must not be compacted",
+  },
+  acceptLoss: {
+    type: "boolean",
+    help: "add partitions even if job ids may then be accepted again, or ordered jobs be overtaken",
   },
   retentionBytes: {
     type: "size",
@@ -227,14 +229,12 @@ export async function alterTopic(
       `Cannot alter topic ${name}: give at least one setting to change; see --help`,
     );
   }
-  if (partitions !== null) await refuseMovedKeys(callManager, name, partitions);
-  const warning = partitions === null ? null : await jobIdWarning(flags, name, partitions);
+  const grows = partitions !== null &&
+    partitions > (await readTopic(callManager, "alter", name)).partitions.length;
+  const liftsHold = grows && await prepareGrowth(flags, name, await readOptions(callManager, name));
   const change = { name, partitions, retentionBytes, retentionMs, options };
   const send = (one: TopicChange) => changeTopic(callManager, newRequestId, one);
-  const liftsHold = partitions !== null && holdsIds(await readOptions(callManager, name)) &&
-    await withClient(flags, (client) => mayLiftHold(client, name, partitions));
   await (liftsHold ? changeWithoutHold(change, send) : send(change));
-  if (warning !== null) printError(output.terminal, warning);
   const topic = await readTopic(callManager, "alter", name);
   const size = counted(topic.partitions.length, "partition");
   const stored = await readOptions(callManager, name);
@@ -242,18 +242,29 @@ export async function alterTopic(
   await printResult(output, topicObject(topic), [summary, ...limitLines(stored)]);
 }
 
+/** Throws if new partitions would do harm. Returns whether the topic's hold of ids is to be lifted. */
+async function prepareGrowth(
+  flags: FlagValues<typeof alterFlags> & QueueFlags,
+  name: string,
+  options: readonly TopicOption[],
+): Promise<boolean> {
+  refuseMovedKeys(name, options);
+  if (flags.acceptLoss) return holdsIds(options);
+  return await withClient(flags, async (client) => {
+    await refuseMovedJobs(client, name);
+    return holdsIds(options) && await mayLiftHold(client, name);
+  });
+}
+
 /** A key that moves to a new partition would keep its old value in the old one, even if deleted. */
-async function refuseMovedKeys(callManager: ManagerCall, name: string, partitions: number) {
-  if (compactionOf(await readOptions(callManager, name)) === null) return;
-  if (partitions <= (await readTopic(callManager, "alter", name)).partitions.length) return;
+function refuseMovedKeys(name: string, options: readonly TopicOption[]): void {
+  if (compactionOf(options) === null) return;
   const reason = "it is compacted, so keys that move to a new partition would keep their old " +
     "values for ever. Copy its messages to a new topic with more partitions";
   throw new TrilogError("invalid_argument", `Cannot add partitions to topic ${name}: ${reason}`);
 }
 
 const HINT_TIMEOUT_MS = 1_000;
-/** A queue is not deleted unless its jobs were counted, so a busy cluster gets more time. */
-const QUEUE_COUNT_TIMEOUT_MS = 10_000;
 
 export const deleteFlags = {
   acceptLoss: { type: "boolean", help: "delete the topic even if it has unfinished jobs" },

@@ -231,7 +231,7 @@ Deno.test("a topic gets no further partitions while it holds ids", () =>
   smallScenario(async ({ client }) => {
     await client.workflow("hooks").add(1, { id: "a" });
     const grow = () => client.alterTopic("hooks", { partitions: 3 });
-    await failure(grow(), "invalid_argument", "`trilog topic alter hooks --hold-ids off`");
+    await failure(grow(), "invalid_argument", "`trilog topic alter hooks --partitions N`");
     await client.alterTopic("hooks", { partitions: 1, retentionMs: 1e9 });
     await client.alterTopic("hooks", { holdIds: false });
     assertEquals((await grow()).partitions, 3);

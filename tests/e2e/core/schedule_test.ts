@@ -29,8 +29,9 @@ processes.test("ids and schedules survive when all brokers are killed (-9)", asy
   assertEquals(seen, seen.map((_, at) => seen[0] + at * 1_000));
   assertEquals(await produce(), { ...original, duplicate: true });
 
-  const altered = await cluster.run(["topic", "alter", "t", "--partitions", "2"]);
-  assertMatch(altered.stderr, /warning: topic t remembers job ids/);
+  const alter = ["topic", "alter", "t", "--partitions", "2"];
+  assertMatch((await cluster.run(alter)).stderr, /it remembers job ids.* --accept-loss/);
+  assertMatch(await cluster.runOk([...alter, "--accept-loss"]), /now has 2 partitions/);
   assertMatch(await cluster.runOk(["schedule", "list", "t"]), /^n +\* \* \* \* \* \* +UTC/m);
   await cluster.runOk(["schedule", "set", "t", "a:b", "--every", "90s"]);
   assertMatch(await cluster.runOk(["schedule", "pause", "t", "a:b"]), /is paused/);
