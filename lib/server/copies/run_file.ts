@@ -66,8 +66,20 @@ export function renewRun(disk: Disk, content: Omit<RunRecord, "stamp">, stampOf:
   const name = RUN_FILE + TEMPORARY_SUFFIX;
   tryWrite(() => {
     disk.remove(name);
-    withFile(disk, name, "create", (file) => file.writeAt(0, encodeRun(content, stampOf(name))));
+    const stamp = withFile(disk, name, "create", (file) => {
+      const created = stampOf(name);
+      file.writeAt(0, encodeRun(content, created));
+      return created;
+    });
     disk.rename(name, RUN_FILE);
+    // NTFS can give a renamed file the birth time of the one that it replaces, and some mounts derive
+    // inode numbers from paths. The next crash would then look like a copy.
+    const renamed = stampOf(RUN_FILE);
+    if (renamed.bornAtMs === stamp.bornAtMs && renamed.inode === stamp.inode) return;
+    withFile(disk, RUN_FILE, "write", (file) => {
+      file.truncate(0);
+      file.writeAt(0, encodeRun(content, renamed));
+    });
   });
 }
 

@@ -15,7 +15,7 @@ import { QueueMessages } from "../../../lib/coordinator/jobs/service/queue_messa
 import { ClusterViews } from "../../../lib/manager/cluster_views.ts";
 import { LAST_RANGE, laterRange } from "../../../lib/protocol/topics/epoch_offsets.ts";
 import { systemCopySigns } from "../../../lib/server/copies/deno_copy_signs.ts";
-import { readRun, writeRun } from "../../../lib/server/copies/run_file.ts";
+import { readRun, renewRun, writeRun } from "../../../lib/server/copies/run_file.ts";
 import { startKindOf } from "../../../lib/server/copies/start_kind.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 import { temporaryDirectory } from "../../support/surroundings.ts";
@@ -55,6 +55,13 @@ Deno.test("a stop on a full disk leaves no record of a running server", () => {
   };
   assert(!writeRun(disk, { state: "stopped", lastCopy: null }, refuse));
   assertEquals(readRun(disk), null);
+});
+
+Deno.test("a crash is no copy on a file system that changes the stamp of a renamed file", () => {
+  const disk = new DenoDisk(temporaryDirectory());
+  const stampOf = (name: string) => ({ ...STAMP, bornAtMs: name === "run" ? 1 : 1_000_000 });
+  renewRun(disk, { state: "running", lastCopy: null }, stampOf);
+  assertEquals(startKindOf(readRun(disk)!, stampOf("run")), "crash");
 });
 
 Deno.test("a mark that another user has created is confirmed without being opened", () => {
