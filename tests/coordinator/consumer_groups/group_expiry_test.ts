@@ -78,7 +78,7 @@ Deno.test("a full table gives each new group the place of one that is idle for a
 });
 
 for (const level of [SERVED_LEVEL, HIGHEST_LEVEL]) {
-  Deno.test(`at level ${level}, every kind of join and commit records its protocol`, async () => {
+  Deno.test(`at level ${level}, every join and a first commit record their protocol, but no reset does`, async () => {
     const cluster = await GroupCluster.start(1, level);
     await cluster.produce(0, "a");
     const groupId = "g";
@@ -122,6 +122,8 @@ for (const level of [SERVED_LEVEL, HIGHEST_LEVEL]) {
       const consumer = cluster.client.consumer("g", ["t"]);
       await cluster.time.settle(consumer.next().then(() => consumer.stop({ failed: true })));
       assertEquals(isKafka(), false, `after ${name}`);
+      await uses.commit();
+      assertEquals(isKafka(), false, `after ${name} and a reset by a Kafka tool`);
     }
   });
 }

@@ -114,7 +114,7 @@ export const groupFields = {
 };
 export const groupCodec = t.record({
   ...groupFields,
-  /** Whether the last join or commit came through Kafka's protocol, so that the group expires. */
+  /** Whether the last join, or else the first commit, was Kafka's, so that the group expires. */
   isKafka: t.since(LASTING_GROUPS_LEVEL, t.flag, false),
 });
 export type ConsumerGroup = t.Decoded<typeof groupCodec>;

@@ -343,11 +343,13 @@ export const reserveGeneration = command({
   answer: reserveGenerationMethod.answer,
   apply(state: GroupsState, { group: groupName, topic, isKafkaCommit }, context) {
     const { timeMs } = context;
+    const isNew = !state.groups.has(groupName);
     const group = state.groups.get(groupName) ?? newGroup(state, groupName, timeMs);
     requireEmpty(state, "reset_group", groupName);
     const topics = [...new Set([...group.topics, topic])].sort();
     const { generation } = rebalance(state, { ...group, topics }, timeMs);
-    if (isKafkaCommit) recordProtocol(state, groupName, true, context);
+    // Kafka's tools reset any group with a commit, which does not show who its consumers are.
+    if (isKafkaCommit && isNew) recordProtocol(state, groupName, true, context);
     return { generation, born: state.groups.get(groupName)!.born };
   },
 });
@@ -465,7 +467,7 @@ export function newGroup(state: GroupsState, groupName: string, timeMs: number):
   };
 }
 
-/** Records through which protocol a stored group was joined or has committed. */
+/** Records through which protocol a stored group was joined or created. */
 export function recordProtocol(
   { groups }: GroupsState,
   name: string,
