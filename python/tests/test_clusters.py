@@ -291,7 +291,7 @@ def test_the_password_is_the_first_line_of_its_file_that_is_not_blank(tmp_path, 
 
 
 @pytest.mark.parametrize("form", ["blocking", "asyncio"])
-def test_readers_watches_and_locks_notice_a_restore(tmp_path, name, form):
+def test_readers_watches_and_locks_notice_a_restore(tmp_path, name, form, caplog):
     address, file, losses = free_addresses(1)[0], tmp_path / "backup", []
     with client_in(form, address) as client:
         with Server(tmp_path, listen=address) as old:
@@ -325,3 +325,6 @@ def test_readers_watches_and_locks_notice_a_restore(tmp_path, name, form):
             reader = client.reader(name, 0, offset=2, on_loss=lambda *ends: losses.append(ends))
             assert next(reader).json() == "new"
             assert losses == [(2, int(heir.rpartition("/")[2]))]
+            assert "were lost" not in caplog.text
+            assert next(client.reader(name, 0, offset=2)).json() == "new"
+            assert f"{name}/0: any messages from offset 2 on were lost" in caplog.text

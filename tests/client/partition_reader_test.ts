@@ -77,6 +77,22 @@ Deno.test("a reader reaches the end when a recovery has lost the last offsets", 
   assertEquals(records.map(({ offset }) => offset), [10]);
 });
 
+Deno.test("an application's reader warns of lost messages, unless it has onLoss", async () => {
+  await using world = await filledWorld();
+  world.partition("t", 0).applier.command({ kind: "advance", offset: 10 });
+  const reports: unknown[] = [];
+  const warn = (line: string) => reports.push(line);
+  const access = { ...world.access(new FakeProcess(world.clock)), isApplication: true, warn };
+  for (const options of [{}, { onLoss: (...range: number[]) => reports.push(range) }]) {
+    const reader = new PartitionReader(access, "t", 0, { from: 0, ...options });
+    while (reader.offset < 10) await world.settle(reader.next());
+  }
+  assertEquals(reports, [
+    "t/0: any messages from offset 4 on were lost in a recovery or restore; reading continues at 10",
+    [4, 10],
+  ]);
+});
+
 Deno.test("after a failure a reader asks again", async () => {
   await using world = await filledWorld();
   const reader = readerOf(world, { from: 0 });
