@@ -68,7 +68,11 @@ class Administrator {
   };
 
   constructor() {
-    const host = { ...HOST, managers: this.managers };
+    const client = {
+      ...HOST.client,
+      partitionRequest: () => Promise.resolve({ groups: [] } as never),
+    };
+    const host = { ...HOST, client, managers: this.managers };
     const view = new ClusterView(host);
     const configs = configHandlers(host, view, new TopicConfigs(host));
     this.handlers = { ...administrationHandlers(host, view), ...configs };
