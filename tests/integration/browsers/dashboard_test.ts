@@ -78,8 +78,8 @@ inBrowser.test("every view is accessible and free of errors, in both themes and 
   assertEquals(await page.inputValue("h2 + label select"), "logs/1");
   await page.goto(`http://${http}/#/operations`);
   await page.click("form:has(select[name=broker]) button");
-  const plan = await page.textContent(".plan");
-  assert(plan!.includes("trilog cluster drain b1"), plan!);
+  // The replicas of one of three brokers have nowhere to go, so the preview refuses.
+  await page.waitForSelector("section:has-text('Drain a broker') .note.failed");
   const lead = "section:has-text('Choose a leader')";
   await page.fill(`${lead} input[name=partition]`, "0");
   await page.selectOption(`${lead} select[name=broker]`, "b2");
@@ -101,7 +101,7 @@ inBrowser.test("every view is accessible and free of errors, in both themes and 
   await page.fill(`${place} input[name=to]`, "b3,b1,b2");
   await page.click(`${place} form button`);
   await page.click(`${place} .plan button.main`);
-  assert((await page.textContent(`${place} .note`))!.includes("logs/1 is being moved"));
+  assert((await page.textContent(`${place} .note`))!.includes("b3 will lead logs/1"));
   await page.click("section:has-text('Rebalance the cluster') form button");
   await page.click("section:has-text('Rebalance the cluster') .plan button.main");
   const evened = await page.textContent("section:has-text('Rebalance the cluster') .note.done");
