@@ -20,9 +20,9 @@ async function twoServers(seed: number) {
     first,
     second,
     /** Returns the virtual time that the write has taken. */
-    async write(topic: string) {
+    async write(topic: string, value: string | Uint8Array = "m") {
       const startMs = cluster.nowMs;
-      await cluster.settle(producer.send(topic, { value: "m" }));
+      await cluster.settle(producer.send(topic, { value }));
       return cluster.nowMs - startMs;
     },
     /** Returns the groups in which the first server has committed what the second has not synced. */
@@ -81,6 +81,23 @@ Deno.test("a server that hangs delays one write, and the status says so until it
   second.process.pause();
   cluster.program.clock.after(2_000, () => second.process.resume());
   assert(await write("a") >= 2_000, "the second server is in sync again");
+  assertEquals(unprotected(), []);
+});
+
+Deno.test("a full disk on the second server delays one write, and not one of each partition", async () => {
+  const { cluster, second, write, unprotected, report } = await twoServers(8);
+  const large = Uint8Array.from({ length: 500_000 }, () => cluster.random.below(256));
+  second.disk.fill(0);
+  let waitedMs = 0;
+  for (const topic of "abababab") waitedMs += await write(topic, large);
+  assert(waitedMs >= TIME_TO_DEAD_MS && waitedMs < 1.5 * TIME_TO_DEAD_MS, `${waitedMs}`);
+  assertStringIncludes((await report()).line, "s1 acknowledges writes alone");
+  second.disk.setCapacity(null);
+  await cluster.run(5_000);
+  assertStringIncludes((await report()).line, "all have 2 replicas");
+  second.process.pause();
+  cluster.program.clock.after(2_000, () => second.process.resume());
+  assert(await write("b") >= 2_000, "the second server is in sync again");
   assertEquals(unprotected(), []);
 });
 

@@ -17,12 +17,12 @@ function policyOf(core: Core, { progress }: Leadership): LearnerPolicy | undefin
 }
 
 /**
- * A process that has been silent is not waited for again in each of its groups, or one job would
+ * A process that is silent or stalled is not waited for again in each of its groups, or one job would
  * wait for the timeout in its partition, and once more in its coordinator.
  */
 function deadlineMs(core: Core, policy: LearnerPolicy, { id, awaited }: Progress): number {
-  const waitedMs = awaited === null ? 0 : core.nowMs - awaited.sinceMs;
-  return core.nowMs + policy.timeoutMs - Math.max(waitedMs, policy.silenceMs(id));
+  return Math.min(awaited?.sinceMs ?? core.nowMs, core.nowMs - policy.silenceMs(id)) +
+    policy.timeoutMs;
 }
 
 /**
@@ -37,8 +37,10 @@ export function limitToLearners(core: Core, leadership: Leadership, index: Index
     if (learner.awaited !== null && learner.match >= learner.awaited.index) learner.awaited = null;
     if (learner.sync !== "in_sync" || learner.match >= index) continue;
     learner.awaited ??= { index, sinceMs: core.nowMs };
+    const hasStalled = core.nowMs >= learner.awaited.sinceMs + policy.timeoutMs;
     if (core.nowMs < deadlineMs(core, policy, learner)) limit = Math.min(limit, learner.match);
     else learner.dropFromSync();
+    if (hasStalled) policy.onStall(learner.id);
   }
   return limit;
 }

@@ -250,6 +250,11 @@ export class Raft {
     return (this.core.leadership?.progress.get(id)?.awaited ?? null) !== null;
   }
 
+  /** Whether this leader has stopped waiting for a learner, which has not caught up since. */
+  hasDroppedLearner(id: ReplicaId): boolean {
+    return this.core.leadership?.progress.get(id)?.sync === "out_of_sync";
+  }
+
   /** A cheap way to read {@link RaftStatus.idle}. */
   get isIdle(): boolean {
     return isIdle(this.core);

@@ -495,8 +495,10 @@ export interface RaftOptions {
 export interface LearnerPolicy {
   /** How long an entry waits for a learner, which is then out of sync. */
   readonly timeoutMs: number;
-  /** Returns the time since a member's process was last heard, or Infinity if it is down. */
+  /** Returns the time since a member's process was last heard, or Infinity if it is down or stalled. */
   silenceMs(id: ReplicaId): number;
+  /** Is called when an entry has waited for a member for the whole timeout, as on a full disk. */
+  onStall(id: ReplicaId): void;
 }
 
 /** A learner is `joining` until it has caught up for the first time. */
