@@ -12,7 +12,7 @@ from processes import PATIENCE, Server
 import trilog
 
 PROGRAM = """
-import asyncio, signal, sys, threading, trilog
+import asyncio, atexit, signal, sys, threading, trilog
 address, topic, id = sys.argv[1], sys.argv[2], int(sys.argv[3])
 client = trilog.Client(address)
 take = client.consumer(topic, id).dequeue
@@ -25,7 +25,10 @@ ENDINGS = {
     "take(); sys.exit(0)": "rice",
     "with client: take()": "rice",
     "asyncio.run(main(False))": "rice",
+    "atexit.register(client.close); take()": "rice",
     "take(); 1 / 0": "tea",
+    "atexit.register(client.close); take(); 1 / 0": "tea",
+    "signal.signal(15, lambda *_: client.close()); take(); signal.raise_signal(15)": "tea",
     "take(); sys.exit(1)": "tea",
     "with client: take(); 1 / 0": "tea",
     "try: take(); 1 / 0\nfinally: client.close()": "tea",

@@ -6,7 +6,8 @@ import signal
 import sys
 import threading
 import traceback
-from types import CodeType
+from collections.abc import Iterable
+from types import CodeType, FrameType
 
 #: The ids of `sys.monitoring` that are reserved for no kind of tool.
 _TOOL_IDS = (3, 4)
@@ -20,8 +21,12 @@ def is_normal(error: BaseException | None) -> bool:
         return False
     if not isinstance(error.__context__, Exception | None):
         return False
+    return not _has_signal_handler(traceback.walk_tb(error.__traceback__))
+
+
+def _has_signal_handler(frames: Iterable[tuple[FrameType, int]]) -> bool:
     handlers = {getattr(signal.getsignal(one), "__code__", None) for one in signal.valid_signals()}
-    return not any(frame.f_code in handlers for frame, _ in traceback.walk_tb(error.__traceback__))
+    return any(frame.f_code in handlers for frame, _ in frames)
 
 
 def _current_task() -> asyncio.Task[object] | None:
@@ -70,6 +75,11 @@ class ProgramEnd:
 
     def was_normal(self) -> bool:
         return self._is_watching and is_normal(self._error)
+
+    def is_interrupted(self) -> bool:
+        """Whether the caller runs after a failure or a signal, also as an `atexit` function."""
+        has_failed = not (is_normal(sys.exception()) and is_normal(self._error))
+        return has_failed or _has_signal_handler(traceback.walk_stack(sys._getframe()))
 
     def _record(self, code: CodeType, offset: int, error: BaseException) -> None:
         self._error = error

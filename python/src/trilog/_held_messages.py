@@ -6,11 +6,10 @@ The message belongs to the client and not to the `Consumer` object, so that a pr
 
 import atexit
 import logging
-import sys
 from dataclasses import dataclass, field
 
 from ._connection import Connection
-from ._endings import ProgramEnd, Taker, is_normal
+from ._endings import ProgramEnd, Taker
 from ._errors import TrilogError
 from ._options import Fields
 from ._requests import Operation, Request
@@ -62,7 +61,7 @@ class HeldMessages:
 
     def close(self) -> Operation[None]:
         """Commits the messages that are processed. The others will be delivered again."""
-        is_unfailed = is_normal(sys.exception())
+        is_unfailed = not _program_end.is_interrupted()
         all_held = list(self._by_consumer.values())
         finished = [held for held in all_held if is_unfailed and held.taker.has_finished()]
         for held in all_held:
