@@ -60,7 +60,7 @@ export class Fallbacks {
     if (passed === undefined) return error;
     const [address, reason] = passed;
     const advice = `The server at ${address} was not used: ${reason}. If you mean that server, ` +
-      "give its address in --bootstrap, the option bootstrap or TRILOG_BOOTSTRAP";
+      "give its address as the bootstrap address, for example in TRILOG_BOOTSTRAP";
     return new TrilogError(error.code, sentence`${sentenceOf(error)}. ${advice}`, { cause: error });
   }
 }

@@ -205,6 +205,7 @@ export class PartitionReader implements AsyncIterable<Message> {
     return true;
   }
 
+  /** Reports a gap, unless it is only the jump of a restore. */
   private reportLoss(from: number, to: number, restoredTo: number): void {
     if (isRestoreJump({ from, to }, restoredTo)) return;
     const { topic, partition, options: { onLoss } } = this;

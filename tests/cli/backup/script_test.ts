@@ -2,9 +2,9 @@
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { dirname, join } from "@std/path";
-import { execute } from "../../../tools/harness/programs.ts";
+import { execute, findProgram } from "../../../tools/harness/programs.ts";
 import { temporaryFile } from "../../support/surroundings.ts";
-import { skipOnWindows, skipUnlessLinux } from "../../../tools/harness/skipping.ts";
+import { skipOnWindows } from "../../../tools/harness/skipping.ts";
 
 const SCRIPT = join(import.meta.dirname!, "../../../deploy/backup/trilog-backup");
 
@@ -93,7 +93,7 @@ Deno.test("a request to stop ends the rest, and keeps the status of the backup",
 });
 
 Deno.test("a request to stop waits until restic has removed its lock", {
-  ignore: skipUnlessLinux(),
+  ignore: findProgram("setsid") === null,
 }, async () => {
   const folder = dirname(temporaryFile("restic"));
   const programs = {
