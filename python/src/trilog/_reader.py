@@ -97,6 +97,14 @@ def find_offset(topic: str, partition: int, at: str | datetime) -> Operation[int
     return int((yield from _ask(topic, partition, "offset", fields))["offset"])
 
 
+def read_value(address: str) -> Operation[bytes | None]:
+    """Returns the body of the message at an address, or None if the partition lacks that offset."""
+    topic, partition, offset = address.split("/")
+    page = yield from _ask(topic, int(partition), "messages", {"from": int(offset)})
+    found = [one for one in page["messages"][:1] if one["offset"] == int(offset)]
+    return _decoded(found[0]["value_base64"]) if found else None
+
+
 class Records(Source[Record]):
     def __init__(
         self,

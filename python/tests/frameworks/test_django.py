@@ -235,9 +235,10 @@ def test_waiting_tasks_have_their_options_and_results(tasks):
     (job,) = eventually(lambda: queue.list(state="delayed"))
     assert (job["priority"], task.get_result(result.id).status) == ("high", "READY")
     assert [found.address for found in queue.search(text=result.id).jobs] == [job["address"]]
-    # The cluster returns no input for a job that is deep in a backlog.
+    # The group returns no input for a job that is deep in a backlog.
     with mock.patch.object(queue, "get", return_value=None):
-        assert (task.get_result(result.id).status, task.get_result(result.id).args) == ("READY", [])
+        deep = task.get_result(result.id)
+        assert (deep.status, deep.args, deep.task.priority) == ("READY", [1], 7)
     queue.cancel(address=job["address"])
     for id in (result.id, "unserved:" + "0" * 32, "other:" + "0" * 32, "", "a/b"):
         with pytest.raises(tasks.DoesNotExist):

@@ -129,7 +129,7 @@ class ResultId:
         return job_id_of(self.row_id)
 
     def call_without_arguments(self) -> Call | None:
-        """Names the task of a job whose input cannot be read, because it is unscanned."""
+        """Names the task of a job whose input cannot be read, as for lack of permission."""
         if self.digits[:8] not in _paths_by_hash:
             autodiscover_modules("tasks")
         path = _paths_by_hash.get(self.digits[:8])

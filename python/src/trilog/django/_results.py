@@ -12,6 +12,7 @@ from .. import _clock
 from .._errors import TrilogError
 from .._json import convert, time_of
 from .._queue import Queue
+from .._reader import read_value
 from .._records import FailedAttempt, JobStatus
 from ..outbox._rows import Row
 from ..outbox._table import Table
@@ -105,7 +106,18 @@ def _read(id: ResultId, queue: Queue[Any, Any]) -> tuple[JobStatus[Any], Mapping
         # The job may finish between the two requests.
         if job := queue.get(status.address):
             return status, job
-    return status, {}
+    return status, {} if status.ended else {"message": _unscanned_input(queue, status.address)}
+
+
+def _unscanned_input(queue: Queue[Any, Any], address: str) -> str | None:
+    """The group has not read a job that is deep in a backlog, so only the topic has its input."""
+    try:
+        value = queue._run(read_value(address))
+    except TrilogError as error:
+        if error.code not in ("not_authorized", "offset_out_of_range"):
+            raise
+        return None
+    return None if value is None else value.decode(errors="replace")
 
 
 def _result(alias: str, id: ResultId, call: Call | None, status: str, **known: Any) -> Any:
