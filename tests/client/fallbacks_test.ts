@@ -55,10 +55,10 @@ function worldOf(servers: Record<string, Server>, bootstrap = DEFAULTS) {
   return { deletedAt, managers, change };
 }
 
-Deno.test("while the first server is down, a request fails and names --bootstrap", async () => {
+Deno.test("while the first server is down, a request fails and says how to choose a server", async () => {
   for (const other of [1, "unauthorized", "wrong_cluster"] as const) {
     const { change, deletedAt, managers } = worldOf({ [SECOND]: other });
-    const error = await assertRejects(change, TrilogError, "--bootstrap");
+    const error = await assertRejects(change, TrilogError, "TRILOG_BOOTSTRAP");
     assertStringIncludes(error.message, `The server at ${SECOND} was not used`);
     assertEquals([error.code, deletedAt, managers.loss.foreign], ["unavailable", [], []]);
   }
