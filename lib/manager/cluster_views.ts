@@ -25,6 +25,7 @@ export interface ClusterViewsOptions extends ServiceContext {
   readonly brokers: BrokerService;
   readonly defaultRetention: DefaultRetention;
   readonly responseThrottle: ResponseThrottle;
+  readonly startsClosed?: boolean | undefined;
 }
 
 /** A metadata response with at most this many partitions is cheap, and is not throttled. */
@@ -87,7 +88,9 @@ export class ClusterViews {
   ): Promise<protocol.MetadataUpdate> {
     const { topics, consistency, knownVersion, changesSince } = request;
     await this.options.leadership.barrier(call, consistency);
-    const { machine, responseThrottle } = this.options;
+    const { machine, responseThrottle, startsClosed } = this.options;
+    // An empty state would look unchanged, and tell a waiting application that its topics are gone.
+    if (startsClosed && isOfApplication(call)) requireClusterId(machine.state, "read metadata");
     if (machine.state.version < knownVersion) this.warnOfNewerClient(knownVersion, call);
     if (machine.state.version <= knownVersion) {
       return { metadata: null, changedTopics: null, date: this.date() };

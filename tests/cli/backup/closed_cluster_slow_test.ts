@@ -7,6 +7,7 @@ import { ONE_SERVER, PASSWORD, World } from "../../support/backup_world.ts";
 import { abandonRestore } from "../../../lib/cli/backup/restore_resumable.ts";
 import { restoreIdOfFile } from "../../../lib/cli/backup/restore_summary.ts";
 import { backupFile } from "./files.ts";
+import { ClusterViews } from "../../../lib/manager/cluster_views.ts";
 import { MetadataMachine } from "../../../lib/manager/metadata/machine.ts";
 import { clusterState } from "../../../lib/monitor/explain/cluster_state.ts";
 import { evidenceOf } from "../../../lib/monitor/explain/evidence.ts";
@@ -24,6 +25,17 @@ async function closedWorld(seed: number): Promise<World> {
 
 const statusOf = (world: World) =>
   world.ask(protocol.clusterStatusMethod, { consistency: "linearizable" });
+
+Deno.test("an application that arrives before the cluster's id is not told that it has no topics", async () => {
+  const views = new ClusterViews({
+    startsClosed: true,
+    machine: { state: { clusterId: "", version: 0 } },
+    leadership: { barrier: () => Promise.resolve() },
+    node: { replica: null },
+  });
+  const call = { principal: { kind: "client" }, caller: { name: "shop" } };
+  await rejectsWith("unavailable", () => views.update({ topics: ["mail"], knownVersion: 0 }, call));
+});
 
 Deno.test("running and restarted applications wait for the restore, and cannot get in its way", async () => {
   const world = await World.start(1);
