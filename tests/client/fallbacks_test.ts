@@ -16,7 +16,7 @@ const DEFAULTS = DEFAULT_BOOTSTRAP.split(",");
 const [FIRST, SECOND] = DEFAULTS;
 
 /** The number of managers that a server knows, or how it fails. Other addresses refuse connections. */
-type Server = number | "slow" | "unauthorized" | "wrong_cluster";
+type Server = number | "slow" | "unauthorized" | "wrong_cluster" | "unavailable";
 
 function worldOf(servers: Record<string, Server>, bootstrap = DEFAULTS) {
   const clock = new VirtualClock();
@@ -26,7 +26,7 @@ function worldOf(servers: Record<string, Server>, bootstrap = DEFAULTS) {
     if (server === undefined) throw new TrilogError("unavailable", "Cannot reach it: refused");
     if (server === "slow") await sleep(clock, 2_000);
     else if (typeof server === "string") {
-      throw errorFromWire([server, `Cannot connect: ${server}`, false, null]);
+      throw errorFromWire([server, `Cannot connect: ${server}`, server === "unavailable", null]);
     }
     if (method === deleteTopicMethod.name) {
       deletedAt.push(address);
@@ -62,6 +62,12 @@ Deno.test("while the first server is down, a request fails and says how to choos
     assertStringIncludes(error.message, `The server at ${SECOND} was not used`);
     assertEquals([error.code, deletedAt, managers.loss.foreign], ["unavailable", [], []]);
   }
+});
+
+Deno.test("the first server's refusal is reported, although the other default addresses are silent", async () => {
+  const { change } = worldOf({ [FIRST]: "unavailable" });
+  const { message } = await assertRejects(change, TrilogError, ": unavailable; ");
+  assertEquals(message.includes("quorum"), false);
 });
 
 Deno.test("a slow first server keeps its request", async () => {

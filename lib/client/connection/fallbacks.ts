@@ -23,6 +23,11 @@ export class Fallbacks {
     this.unconfirmed = new Set(bootstrap.join() === DEFAULT_BOOTSTRAP ? bootstrap.slice(1) : []);
   }
 
+  /** Whether the client has default addresses at which it has never found a manager. */
+  get areGuesses(): boolean {
+    return this.unconfirmed.size > 0;
+  }
+
   needsCheck(address: string): boolean {
     return this.unconfirmed.has(address);
   }

@@ -151,9 +151,9 @@ export class Managers {
       throw last.error;
     }, () => delayMs);
     if (result.kind === "answered") return method.answer.decode(result.response, method.name);
-    const error = result.kind === "refused"
-      ? result.error
-      : this.fallbacks.explain(unreachableError(failures, result.error!));
+    const error = result.kind === "refused" ? result.error : this.fallbacks.explain(
+      unreachableError(failures, result.error!, this.fallbacks.areGuesses),
+    );
     const failure = failureOf({ kind: result.kind, error }, method, retry.mayHaveHappened);
     if (this.succession === null || this.loss.errorAfter(error) === null) throw failure;
     throw await this.succession.errorFor(failure);
@@ -291,8 +291,12 @@ function skipServerError(address: string, error: TrilogError, reason: string): T
   return new TrilogError(error.code, `Cannot use ${address}: ${reason}`, details);
 }
 
-/** Returns an error that lists the unreachable managers. */
-function unreachableError(failures: ServerFailures, last: TrilogError): TrilogError {
+/** Returns an error that lists the unreachable managers. Guessed ones may never have existed. */
+function unreachableError(
+  failures: ServerFailures,
+  last: TrilogError,
+  areGuessed: boolean,
+): TrilogError {
   const { unresponsive, unresponsiveCount, lastResponse, closedClusterError } = failures;
   if (closedClusterError !== undefined) return closedClusterError;
   if (unresponsive === null && last.answered) return last;
@@ -303,7 +307,7 @@ function unreachableError(failures: ServerFailures, last: TrilogError): TrilogEr
     ? sentence`no manager quorum: ${lastResponse}`
     : unresponsive === null
     ? lastResponse
-    : failures.haveMostResponded
+    : failures.haveMostResponded || areGuessed
     ? sentence`${lastResponse}; ${unresponsive} ${verb} not answer`
     : `no manager quorum: ${unresponsive} ${verb} not answer`;
   const message = sentence`Cannot reach the managers: ${state}`;

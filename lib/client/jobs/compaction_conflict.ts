@@ -17,6 +17,6 @@ export async function compactionConflict(
 ): Promise<string | null> {
   if (compactionOf(before) !== null || compactionOf(after) === null) return null;
   if (!(await workGroups(client)).some(({ topics }) => topics.includes(topic))) return null;
-  return `a work group reads the topic, and ${COMPACTION_DELETES_JOBS}. If you no longer need ` +
-    "the group, delete it first";
+  return `workers read it, and ${COMPACTION_DELETES_JOBS}. If you no longer need their jobs, ` +
+    "run `trilog group delete` first";
 }

@@ -142,3 +142,7 @@ export class AuthenticatedLogin {
 export function awaitsFirstUsers(users: UserDirectory): boolean {
   return !users.required && !isUpToDate(users);
 }
+
+/** A closed cluster has no users yet, so this is also what their programs hear after a lost disk. */
+export const USERS_NOT_LOADED: string = "this server has not received the list of users yet. " +
+  "If its cluster is new and still closed, use the token to restore or open it";

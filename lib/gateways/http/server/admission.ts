@@ -12,7 +12,10 @@ import { isPassword } from "../../../consensus/net/handshake/scram.ts";
 import type { Access, Permission, Principal } from "../../../protocol/access/access.ts";
 import { requestError } from "../message.ts";
 import type { Parameters } from "../schema/parameters.ts";
-import { awaitsFirstUsers } from "../../../consensus/net/handshake/credentials.ts";
+import {
+  awaitsFirstUsers,
+  USERS_NOT_LOADED,
+} from "../../../consensus/net/handshake/credentials.ts";
 
 export interface AdmissionOptions {
   /** The token that `Bearer` must carry, or "" if clients need no token. */
@@ -114,7 +117,7 @@ export class Admission {
 }
 
 export function usersNotLoadedError(): TrilogError {
-  return requestError("unavailable", "this server has not received the list of users yet");
+  return requestError("unavailable", USERS_NOT_LOADED);
 }
 
 /**
