@@ -17,7 +17,8 @@ class BankWithoutOldRule extends BankWithRetroactiveFee {
 async function clusterOf(seed, names, Machine) {
   const releases = {};
   const members = new VirtualMembers(seed, names, (name) => new (releases[name] ?? Machine)());
-  await members.startAll();
+  const options = names.length === 1 ? { bootstrap: true } : {};
+  await members.startAll(options);
   const peers = [...names, "n"].map((name) => ({ name, address: addressOf(name) }));
   const call = (use) => members.settle(use(members.running.a.node));
   return {
@@ -29,7 +30,7 @@ async function clusterOf(seed, names, Machine) {
       releases[name] = Release;
       if (members.running[name]?.failure) members.kill(name);
       else if (members.running[name]) await members.stop(name);
-      await members.start(name, name === "n" ? { peers, bootstrap: false } : {});
+      await members.start(name, name === "n" ? { peers, bootstrap: false } : options);
     },
   };
 }

@@ -73,8 +73,8 @@ export class VirtualMembers extends VirtualTime {
     return node;
   }
 
-  async startAll(): Promise<void> {
-    for (const name of this.names) await this.start(name);
+  async startAll(options = {}): Promise<void> {
+    for (const name of this.names) await this.start(name, options);
     for (const { node } of this.all) await this.settle(node.read(() => {}));
   }
 
