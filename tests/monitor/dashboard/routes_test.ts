@@ -1,9 +1,11 @@
 /** These tests request the dashboard's files and event stream as a browser does. */
 
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertThrows } from "@std/assert";
 import { silentLogger } from "../../../lib/base/logging/logger.ts";
 import { systemClock } from "../../../lib/base/time/system_clock.ts";
 import { LoginAttempts } from "../../../lib/consensus/net/handshake/login_attempts.ts";
+import { verifiersOf } from "../../../lib/consensus/net/handshake/scram.ts";
+import { Parameters } from "../../../lib/gateways/http/schema/parameters.ts";
 import { Client } from "../../../lib/client/client.ts";
 import { Access } from "../../../lib/protocol/access/access.ts";
 import { Admission } from "../../../lib/gateways/http/server/admission.ts";
@@ -98,4 +100,20 @@ Deno.test("the stream needs the token or a session, operations also need their f
   assertEquals((await ask(api, "POST /dashboard/operation", { authorization })).status, 404);
   using allowed = newApi(true);
   assertEquals((await ask(allowed, "POST /dashboard/operation", { authorization })).status, 400);
+});
+
+Deno.test("a route of the dashboard that has no stated permission is for administrators only", () => {
+  const access = new Access(true);
+  const account = { verifiers: verifiersOf("p", () => new Uint8Array(16)), createdAtMs: 1 };
+  access.setUsers(2, [
+    { ...account, name: "clerk", grants: [{ right: "consume", topics: "*" }] },
+    { ...account, name: "root", grants: [{ right: "admin", topics: "*" }] },
+  ]);
+  const admission = new Admission({ token: "", access, attempts: new LoginAttempts(systemClock) });
+  const parameters = Parameters.of({ query: "", body: new Uint8Array() });
+  const check = (name: string, path: string) =>
+    admission.check({ kind: "user", name }, "GET", path, parameters);
+  assertThrows(() => check("clerk", "/dashboard/unlisted"), Error, "lacks the admin permission");
+  check("root", "/dashboard/unlisted");
+  check("clerk", "/dashboard/events");
 });

@@ -9,7 +9,12 @@ import { charactersOf, equalBytes, textOf } from "../../../base/encoding/bytes.t
 import { toTrilogError, type TrilogError } from "../../../base/errors.ts";
 import type { LoginAttempts } from "../../../consensus/net/handshake/login_attempts.ts";
 import { isPassword } from "../../../consensus/net/handshake/scram.ts";
-import type { Access, Permission, Principal } from "../../../protocol/access/access.ts";
+import {
+  type Access,
+  CLUSTER,
+  type Permission,
+  type Principal,
+} from "../../../protocol/access/access.ts";
 import { requestError } from "../message.ts";
 import type { Parameters } from "../schema/parameters.ts";
 import {
@@ -45,6 +50,25 @@ const MESSAGE_PERMISSIONS: { readonly [route: string]: Permission } = {
   "GET /dashboard/search": "consume",
 };
 
+/**
+ * The dashboard's routes can read with the server's own connection, so any that neither table lists
+ * is for administrators only. These check permissions themselves, or show what every login may see.
+ */
+const DASHBOARD_ROUTES_FOR_ANY_LOGIN = new Set([
+  "GET /dashboard/count",
+  "GET /dashboard/events",
+  "GET /dashboard/group",
+  "GET /dashboard/group_state",
+  "GET /dashboard/history",
+  "GET /dashboard/keys",
+  "GET /dashboard/locks",
+  "GET /dashboard/queue",
+  "GET /dashboard/raft",
+  "GET /dashboard/topic",
+  "GET /dashboard/work",
+  "POST /dashboard/operation",
+]);
+
 export class Admission {
   constructor(private readonly options: AdmissionOptions) {}
 
@@ -77,13 +101,19 @@ export class Admission {
   }
 
   /**
-   * Throws `not_authorized` if a user may not read or write the messages of the requested topic.
-   * All other requests go to the managers, which check permissions themselves.
+   * Throws `not_authorized` if a user may not read or write the messages of the requested topic,
+   * or may not use a route of the dashboard. All other requests go to the managers, which check
+   * permissions themselves.
    */
   check(principal: Principal, method: string, path: string, parameters: Parameters): void {
-    const permission = MESSAGE_PERMISSIONS[`${method} ${path}`];
-    if (permission === undefined || principal.kind !== "user") return;
-    this.options.access.authorize(principal, permission, parameters.text("topic", "topic_name"));
+    if (principal.kind !== "user") return;
+    const route = `${method} ${path}`;
+    const permission = MESSAGE_PERMISSIONS[route];
+    if (permission !== undefined) {
+      this.access.authorize(principal, permission, parameters.text("topic", "topic_name"));
+    } else if (path.startsWith("/dashboard/") && !DASHBOARD_ROUTES_FOR_ANY_LOGIN.has(route)) {
+      this.access.authorize(principal, "admin", CLUSTER);
+    }
   }
 
   /**
