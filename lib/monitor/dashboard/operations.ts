@@ -63,13 +63,8 @@ function directRoute({ client, audit }: OperationServices): Route {
         (await client.refresh(remainingMs())).managers,
       );
       if (parameters.flag("preview")) {
-        {
-          return success({
-            command,
-            effect: await operation.preview(),
-            pinned: { ...operation.pinned },
-          });
-        }
+        const effect = await operation.preview();
+        return success({ command, effect, pinned: { ...operation.pinned } });
       }
       return success({ command, message: await operation.run() });
     },
@@ -132,7 +127,7 @@ function setDraining(context: OperationContext, draining: boolean): Operation {
     },
     async run() {
       await managers.request(drainBrokerMethod, { requestId, ...drain }, remainingMs());
-      return `${broker} is ${draining ? "being drained" : "in use again"}`;
+      return `${broker} is ${draining ? "" : "not "}being drained`;
     },
   };
 }

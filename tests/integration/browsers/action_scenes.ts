@@ -87,6 +87,23 @@ export async function sendEachActionOnce({ page, url, api }: Scene): Promise<voi
   await page.waitForSelector("dialog .failed:has-text('changed or deleted meanwhile')");
 }
 
+export async function dropOutdatedPreview({ page, url }: Scene): Promise<void> {
+  await page.goto(`${url}/operations`);
+  const form = page.locator("section:has-text('Cancel a drain')");
+  const released = Promise.withResolvers<void>();
+  await page.route("**/operation", (route) => released.promise.then(() => route.continue()), {
+    times: 1,
+  });
+  await form.locator("form button").click();
+  await form.locator("select").selectOption({ index: 1 });
+  const finished = page.waitForEvent("requestfinished", (one) => one.url().endsWith("/operation"));
+  released.resolve();
+  await finished;
+  await page.click("section:has-text('Rebalance') form button");
+  await page.waitForSelector("section:has-text('Rebalance') :is(.plan, .note)");
+  assertEquals(await form.locator(".plan").count(), 0);
+}
+
 export async function cancelWhatWasCounted({ page, url, api }: Scene): Promise<void> {
   const queue = await createQueue(api, "invoices");
   const kill = async (count: number, error: string) =>

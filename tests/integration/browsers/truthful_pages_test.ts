@@ -28,6 +28,7 @@ const SCENES = [
   data.showUsersTerms,
   actions.refuseOutdatedActions,
   actions.sendEachActionOnce,
+  actions.dropOutdatedPreview,
   actions.cancelWhatWasCounted,
   showDayOfHistory,
 ];
@@ -37,7 +38,8 @@ skippedIf(path === null).test(
   async (harness) => {
     const servers = new Servers(harness);
     const { addresses, cluster } = servers;
-    const start = (number: number) => servers.start(number, "--join", addresses.join());
+    const start = (number: number) =>
+      servers.start(number, "--join", addresses.join(), "--dashboard-operations");
     const processes = [1, 2, 3].map(start);
     await servers.waitForSize(3, 3);
     const client = Client.unconnected({ bootstrap: addresses });

@@ -51,6 +51,8 @@ function OtherPages() {
   return links.length > 0 && html`The same page is at${links}.`;
 }
 
+const focusView = () => document.querySelector("main").focus({ preventScroll: true });
+
 function App() {
   const [first, ...segments] = currentSegments();
   const name = Object.hasOwn(VIEWS, first) ? first : "";
@@ -58,9 +60,14 @@ function App() {
   useEffect(() => {
     document.title = `${title} · trilog`;
   }, [title]);
+  // A link that has led to another view is gone, and the keyboard would start again at the top.
+  useEffect(() => {
+    if (document.activeElement === document.body && store.link !== "loading") focusView();
+  }, [name, segments[0]]);
   const isLoading = store.link === "loading";
   return html`
     <header class="top">
+          <button type="button" class="skip" onClick=${focusView}>Skip to the content</button>
           <a class="brand" href="#/"><img src="dashboard/icon.svg" alt="" width="24" height="24" />trilog</a>
           <nav aria-label="Views">${Object.entries(VIEWS).filter(([, view]) =>
             view.within === undefined
@@ -74,7 +81,7 @@ function App() {
     <${Banner}>
       <${OtherPages} />
       <//>
-      <main class=${store.link}>
+      <main class=${store.link} tabindex="-1">
           <h1 class="hidden">${title}</h1>
           ${needsSignIn()
             ? html`<${SignIn} />`

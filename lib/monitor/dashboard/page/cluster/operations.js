@@ -1,6 +1,6 @@
 // Each form runs its operation dry first, and shows the effect and the equivalent command.
 
-import { html, useState } from "../preact.js";
+import { html, useRef, useState } from "../preact.js";
 import { callApi, entriesOf, groupLabel, store } from "../store.js";
 import { Command, Note } from "../shared/components.js";
 
@@ -16,7 +16,7 @@ const FORMS = [
   {
     operation: "move",
     title: "Move a partition",
-    fields: { topic: "topic", partition: "number", to: "b1,b2,b3" },
+    fields: { topic: "topic", partition: "number", to: "brokers" },
   },
   {
     operation: "reset_group",
@@ -29,7 +29,7 @@ export function Operations() {
   if (!store.entries.get("cluster").operations) {
     return html`
       <${Note}
-        kind="empty">Operations on the cluster are turned off. Start the manager with <code>--dashboard-operations</code> to
+        kind="empty">Operations on the cluster are turned off. Start the servers with <code>--dashboard-operations</code> to
             drain brokers, move partitions and reset groups from here. These operations are always available on the command line.<//>
     `;
   }
@@ -56,8 +56,9 @@ function Field({ name, kind, group }) {
     html`<option key=${value} value=${value}>${
       kind === "group" ? groupLabel(value) : value
     }</option>`;
+  const example = kind === "brokers" ? choicesOf("broker").slice(0, 3).join() : kind;
   const input = choices === null
-    ? html`<input name=${name} required inputmode=${inputMode} placeholder=${kind} />`
+    ? html`<input name=${name} required inputmode=${inputMode} placeholder=${example} />`
     : html`<select name=${name} required>${choices.map(option)}</select>`;
   return html`<label class="field"><span>${name}</span>${input}</label>`;
 }
@@ -69,19 +70,30 @@ function Form({ operation, title, fields }) {
   const groups = choicesOf("group");
   const group = groups.includes(chosenGroup) ? chosenGroup : groups[0];
   const fail = (error) => setResult({ kind: "failed", text: error.message });
-  const change = ({ target }) => {
+  /** The values that the form shows. A late preview of other values must not be offered. */
+  const previewed = useRef(null);
+  const reset = (body) => {
+    previewed.current = body;
     setPlan(null);
+    setResult(null);
+  };
+  const change = ({ target }) => {
+    reset(null);
     if (target.name === "group") setGroup(target.value);
   };
   const preview = (event) => {
     event.preventDefault();
     const body = { operation, ...Object.fromEntries(new FormData(event.target)) };
-    setPlan(null);
-    setResult(null);
-    callApi("/dashboard/operation", { ...body, preview: true })
-      .then(({ pinned, ...text }) => setPlan({ ...text, body: { ...body, ...pinned } }), fail);
+    const ifCurrent = (show) => (outcome) => previewed.current === body && show(outcome);
+    reset(body);
+    callApi("/dashboard/operation", { ...body, preview: true }).then(
+      ifCurrent(({ pinned, ...text }) => setPlan({ ...text, body: { ...body, ...pinned } })),
+      ifCurrent(fail),
+    );
   };
-  const run = () => {
+  const run = ({ target }) => {
+    // The button disappears, and would take the keyboard's focus with it.
+    target.closest("section").querySelector("form button").focus();
     setPlan(null);
     callApi("/dashboard/operation", plan.body)
       .then(({ message }) => setResult({ kind: "done", text: message }), fail);

@@ -9,7 +9,7 @@ import { needsAttention, summaryOf } from "../queues/queue_health.js";
 import { useQueues } from "../queues/queues.js";
 import { QueueSummary } from "../queues/queue_list.js";
 import { TopicBars } from "./topic_bars.js";
-import { Badge, Note, Sparkline } from "../shared/components.js";
+import { Badge, Legend, Note, Sparkline } from "../shared/components.js";
 import {
   ago,
   bytes,
@@ -20,6 +20,15 @@ import {
   linkTo,
   milliseconds,
 } from "../shared/formatters.js";
+
+const REPLICA_LABELS = {
+  leader: "leader",
+  follower: "in sync",
+  behind: "behind",
+  missing: "missing",
+  moving: "moving",
+  none: "none",
+};
 
 export function Overview() {
   const servers = entriesOf("server").sort((left, right) => left.at - right.at);
@@ -162,10 +171,8 @@ function Replicas({ servers }) {
           kind="empty">There are no topics yet. <${ClientCommand} words="topic create NAME" /><//>
       `
       : html`
-        <p
-          class="legend small soft"><i class="cell leader"></i> leader <i class="cell follower"></i> in sync
-              <i class="cell behind"></i> behind <i class="cell missing"></i> missing <i class="cell moving"></i> moving <i class="cell none"></i> none.
-              Each column is a partition; its rows are ${brokers.join(", ")}.</p>
+        <${Legend} mark="cell" labels=${REPLICA_LABELS} />
+        <p class="small soft">Each column is a partition; its rows are ${brokers.join(", ")}.</p>
       `
   }<div class="replica-map">${
     visibleTopics.map(([topic, rows]) =>

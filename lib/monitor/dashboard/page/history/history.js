@@ -3,7 +3,7 @@
 
 import { html, useState } from "../preact.js";
 import { groupLabel, serverNowMs } from "../store.js";
-import { Badge, Note, options, Waiting } from "../shared/components.js";
+import { Badge, Legend, Note, options, Waiting } from "../shared/components.js";
 import { duration, formatCompact, formatInteger, linkTo } from "../shared/formatters.js";
 import { time, zoneAt } from "../shared/times.js";
 import { metricsAt, stateAt, useHistory, useStates } from "./past.js";
@@ -55,7 +55,7 @@ export function History() {
         )}.</span></div>
       <${Timeline} states=${states} acts=${actions} fromMs=${untilMs - lengthMs} untilMs=${untilMs}
         chosenMs=${chosenMs} choose=${choose} />
-      <${Legend} />
+      <${Legend} mark="sample" labels=${MARK_LABELS} />
       ${actions === null &&
         html`<p class="small soft">Seeing the operations needs the admin permission for the cluster.</p>`}
       <${Outages} states=${states} nowMs=${nowMs} choose=${choose} />
@@ -81,24 +81,16 @@ function Outages({ states, nowMs, choose }) {
     html`<p class="row small outages"><strong>Outages</strong>${outages.map(button)}</p>`;
 }
 
-/** Shows the timeline's legend. The keys are the CSS classes of the marks. */
-function Legend() {
-  const kinds = {
-    leads: "leader",
-    down: "down",
-    cut: "slow, disk full or unreachable",
-    repairs: "repairing replicas",
-    act: "operation",
-    "act refused": "refused or failed operation",
-    outage: "no majority of managers",
-    blank: "unknown",
-  };
-  return html`<p class="legend small soft">${
-    Object.entries(kinds).map(([kind, label]) =>
-      html`<span key=${kind}><i class=${`sample ${kind}`}></i> ${label}</span>`
-    )
-  }</p>`;
-}
+const MARK_LABELS = {
+  leads: "leader",
+  down: "down",
+  cut: "slow, disk full or unreachable",
+  repairs: "repairing replicas",
+  act: "operation",
+  "act refused": "refused or failed operation",
+  outage: "no majority of managers",
+  blank: "unknown",
+};
 
 /**
  * Shows the state of the cluster at the selected time. The state's `said` holds the severity and

@@ -177,7 +177,8 @@ function Axis({ fromMs, untilMs, x, y, right }) {
   const first = Math.ceil((fromMs - offsetMs) / stepMs) * stepMs + offsetMs;
   const marks = [];
   for (let atMs = first; atMs < untilMs; atMs += stepMs) marks.push(atMs);
-  return marks.map((atMs) =>
+  // A label is centred on its time, so one at the edge would be cut off.
+  return marks.filter((atMs) => x(atMs) < right - 16).map((atMs) =>
     html`<text class="time" x=${x(atMs)} y=${y}>${localParts(atMs).clock.slice(0, 5)}</text>`
   );
 }

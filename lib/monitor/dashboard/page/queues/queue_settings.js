@@ -72,7 +72,7 @@ function rowsOf(settings, isPaused) {
 function Overrides({ group, overrides }) {
   if (overrides.length === 0) return null;
   return html`
-    <h3>Overrides</h3>
+    <h3 class="overrides-title">Overrides</h3>
     <p class="small">An operator has changed these settings. Each lasts until the code changes it.</p>
     <dl class="queue-settings overrides">${overrides.map(({ setting, value, declared }) =>
       html`

@@ -95,6 +95,13 @@ export function Command({ text }) {
     <button type="button" onClick=${copy} aria-label=${`Copy ${text}`}>${label}</button></span>`;
 }
 
+/** Explains the marks of a drawing. `mark` and the keys of `labels` are their CSS classes. */
+export function Legend({ mark, labels }) {
+  const item = ([kind, label]) =>
+    html`<span key=${kind}><i class=${`${mark} ${kind}`}></i> ${label}</span>`;
+  return html`<p class="legend marks small soft">${Object.entries(labels).map(item)}</p>`;
+}
+
 /** Shows a note. The kinds `empty`, `loading` and `failed` are styled differently. */
 export function Note({ kind, children }) {
   return html`<p class="note ${kind}" role=${

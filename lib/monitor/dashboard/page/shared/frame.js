@@ -1,7 +1,7 @@
 // The dashboard and the single-group page share this frame: the start of a page, the banner that says
 // what is out of date, the theme selector, and the controls for signing in and out.
 
-import { html, render, useEffect, useState } from "../preact.js";
+import { html, render, useEffect, useRef, useState } from "../preact.js";
 import { bindToSession, canSignOut, signIn, signOut } from "../session.js";
 import { serverNowMs, store, useStore, watchConnection } from "../store.js";
 import { ActionViews, watchActions } from "./actions.js";
@@ -86,6 +86,8 @@ export function SignOut() {
 
 export function SignIn() {
   const [failure, setFailure] = useState(null);
+  const user = useRef(null);
+  useEffect(() => user.current.focus(), []);
   const submit = async (event) => {
     event.preventDefault();
     setFailure(
@@ -99,7 +101,7 @@ export function SignIn() {
     <form class="card signin" onSubmit=${submit}>
       <h2>Sign in</h2>
       <${Field} label="User" hint="(leave empty to use a token)">
-          <input name="user" autocomplete="off" autocapitalize="off" /><//>
+          <input name="user" ref=${user} autocomplete="off" autocapitalize="off" /><//>
         <${Field} label="Password or token">
           <input name="token" type="password" autocomplete="off" required /><//>
         <button class="main">Sign in</button>
