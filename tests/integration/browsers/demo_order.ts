@@ -22,7 +22,8 @@ export async function startDemoOrder(harness: Harness, bootstrap: string): Promi
         }
         return { charge: "ch_4711", cents: 12_900 };
       });
-      await job.children("pack", job.data.items.map((item) => packing.child(item)));
+      const parcels = await job.children("pack", job.data.items.map((item) => packing.child(item)));
+      if (parcels.filter(({ state }) => state === "done").length === 0) return;
       await job.sleep("cool down", 1_500);
       reviewed.resolve();
       await job.waitFor("review", { signals: ["approved", "refused"], timeoutMs: 86_400_000 });

@@ -1,11 +1,13 @@
 /**
  * This script (`deno run -A tests/integration/browsers/screenshots.ts [NAME...]`) takes the screenshots of the
- * dashboard for docs/images, in both themes, from a cluster under load. It takes all screenshots,
- * or only the named ones, such as `overview`. It needs Chromium, and compresses the files if
- * pngquant is installed.
+ * dashboard for docs/images, in both themes, from a cluster under load, and those of the lab. It
+ * takes all screenshots, or only the named ones, such as `overview` or `lab`. It needs Chromium, and
+ * compresses the files if pngquant is installed.
  */
 
 import { join } from "@std/path";
+import { bundlePage } from "../../../lib/course/lab/deno_page.ts";
+import { pageHtml } from "../../../lib/course/lab/page_html.ts";
 import type { Browser, Page } from "../../support/packages.ts";
 import { launch } from "../browser.ts";
 import { startDemoOrder } from "./demo_order.ts";
@@ -23,6 +25,17 @@ const THEMES = ["light", "dark"] as const;
 const PLOT_MS = 20_000;
 /** The time for which the chart of jobs collects data. A queue without a worker is red by then. */
 const JOBS_PLOT_MS = 140_000;
+
+/** The lab has one picture in each theme, of a free run and of a lesson. */
+const LAB_SCENES = [
+  {
+    colorScheme: "light",
+    width: 1200,
+    height: 800,
+    link: "do=2000+send+x&do=2300+send+y&do=3000+send+z&at=3060",
+  },
+  { colorScheme: "dark", width: 1500, height: 900, link: "lesson=old-term&at=9900" },
+] as const;
 
 /** An expression that replaces the temporary directory in the first command with a typical one. */
 const SHORTEN_DIRECTORY = `{
@@ -93,6 +106,20 @@ async function busyCluster(harness: Harness): Promise<QueueCluster> {
 const path = findChromium();
 if (path === null) Deno.exit(1);
 await withHarness(async (harness) => {
+  if (!isWanted("lab")) return;
+  const file = join(harness.temporaryDirectory(), "lab.html");
+  Deno.writeTextFileSync(file, await pageHtml(await bundlePage()));
+  await using browser = await launch(path);
+  for (const { colorScheme, link, ...viewport } of LAB_SCENES) {
+    const page = await browser.newPage({ colorScheme, viewport, reducedMotion: "reduce" });
+    await page.goto(`file://${file}#${link}`);
+    await page.waitForSelector(".node.leader");
+    const image = join(IMAGES, `lab-${colorScheme}.png`);
+    await page.screenshot({ path: image });
+    await shrink(image);
+  }
+});
+await withHarness(async (harness) => {
   if (!isWanted("timeline")) return;
   const servers = new Servers(harness);
   await servers.started(1);
@@ -107,7 +134,8 @@ await withHarness(async (harness) => {
     await page.evaluate(`document.querySelector(".tabs").parentElement.scrollIntoView()`);
   });
 });
-if (Deno.args.join() === "timeline") Deno.exit(0);
+const needsNoCluster = (name: string) => name === "lab" || name === "timeline";
+if (Deno.args.length > 0 && Deno.args.every(needsNoCluster)) Deno.exit(0);
 await withHarness(async (harness) => {
   const cluster = await busyCluster(harness);
   const [{ http }] = cluster.managers;
