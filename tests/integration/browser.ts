@@ -12,7 +12,10 @@ import {
 } from "../support/packages.ts";
 
 const axe = requirePackage("axe-core");
-const { chromium } = requirePackage("playwright-core");
+const { chromium, firefox } = requirePackage("playwright-core");
+
+/** The path of a stock Firefox that replaces Chromium. Playwright drives it with WebDriver BiDi. */
+export const FIREFOX = Deno.env.get("TRILOG_FIREFOX");
 
 /** An expression for the number of pixels by which a page is wider than its window. */
 export const HORIZONTAL_OVERFLOW =
@@ -20,6 +23,7 @@ export const HORIZONTAL_OVERFLOW =
 
 /** Launches a browser, which `await using` closes. */
 export function launch(path: string): Promise<Browser> {
+  if (FIREFOX) return launchFirefox(FIREFOX);
   // Chromium's sandbox does not start for the root user, which is common in containers.
   const args = Deno.uid() === 0 ? ["--no-sandbox"] : [];
   // Drawing without a GPU is cheaper than emulating one.
@@ -27,6 +31,16 @@ export function launch(path: string): Promise<Browser> {
   // It creates a socket in TMPDIR, and nested workspaces exceed the limit on a socket's path.
   const env = { ...Deno.env.toObject(), TMPDIR: "/tmp", TRILOG_CHROMIUM: path };
   return chromium.launch({ executablePath: join(import.meta.dirname!, "chromium.sh"), args, env });
+}
+
+/** Playwright sets the colour scheme of every context with a command that Firefox 153 lacks. */
+async function launchFirefox(executablePath: string): Promise<Browser> {
+  const browser = await firefox.launch({ channel: "moz-firefox", executablePath });
+  const session = browser._connection.toImpl(browser)._browserSession;
+  const send = session.send.bind(session);
+  session.send = (method: string, parameters: object) =>
+    method === "emulation.setMediaFeaturesOverride" ? Promise.resolve() : send(method, parameters);
+  return browser;
 }
 
 /** Collects the errors of a page, including violations of its content security policy. */

@@ -10,7 +10,7 @@ import { findChromium } from "../../../tools/harness/programs.ts";
 import { Servers } from "../../../tools/harness/servers.ts";
 import { Client } from "../../../lib/client/mod.ts";
 import type { BrowserContext, Page } from "../../support/packages.ts";
-import { launch, openPage } from "../browser.ts";
+import { FIREFOX, launch, openPage } from "../browser.ts";
 
 const path = findChromium();
 const PASSWORD = "a-password-for-this-test";
@@ -40,13 +40,21 @@ async function signIn(page: Page, user: string): Promise<void> {
   await page.waitForSelector(".signout");
 }
 
-/** Returns the places of a tab that hold the marker. */
-async function placesWithMarker(page: Page): Promise<string[]> {
+/** Only Chromium lets a test read its heap. */
+const SHOWN_IN = FIREFOX ? ["document"] : ["document", "heap"];
+
+async function heapOf(page: Page): Promise<string> {
   const debugging = await page.context().newCDPSession(page);
   let heap = "";
   debugging.on("HeapProfiler.addHeapSnapshotChunk", ({ chunk }) => heap += chunk);
   await debugging.send("HeapProfiler.takeHeapSnapshot");
   await debugging.detach();
+  return heap;
+}
+
+/** Returns the places of a tab that hold the marker. */
+async function placesWithMarker(page: Page): Promise<string[]> {
+  const heap = FIREFOX ? "" : await heapOf(page);
   const stored = "JSON.stringify([localStorage, sessionStorage, history.state, location.href])";
   const places = { document: await page.content(), heap, storage: await page.evaluate(stored) };
   return Object.entries(places).filter(([, text]) => String(text).includes(MARKER))
@@ -139,7 +147,7 @@ skippedIf(path === null).test(
       await page.getByRole("searchbox", { name: /Find a job/ }).fill("ann@example.com");
       await page.keyboard.press("Enter");
       await page.waitForSelector("text=Quince");
-      assertEquals(await placesWithMarker(page), ["document", "heap"], `before ${ending}`);
+      assertEquals(await placesWithMarker(page), SHOWN_IN, `before ${ending}`);
       const outages = await watchForOutages(page);
       await end({ page, context, url, asRoot, file });
       await page.waitForSelector("main.live section, main.live .note");
