@@ -17,6 +17,7 @@ from processes import PATIENCE, eventually, fails_with
 import trilog
 from trilog import outbox
 from trilog._attempt import Attempt
+from trilog._held_messages import Held
 from trilog._http import UntrustedError
 from trilog._sockets import Sockets
 from trilog.testing._local_run import LocalReporter
@@ -76,6 +77,16 @@ def objects_of(client, is_created=False):
         one._definition.is_created = is_created
     registrations = client.producer("mail", 1), client.consumer("mail", 1)
     return client, queue, event, subscription, queue.schedules, queue.job(JOB), *registrations
+
+
+@contextlib.contextmanager
+def holding(consumer):
+    """A consumer that holds no message has nothing to commit."""
+    consumer._held.hold(Held(consumer.topic, consumer.id, 0, 0, None))
+    try:
+        yield
+    finally:
+        consumer._held.drop(consumer.id)
 
 
 def methods_of(kind):
@@ -141,7 +152,8 @@ def test_every_call_ends_in_time(outage, kind, options, is_created):
         for target in objects_of(kind("127.0.0.1:1", **options), is_created):
             for name in sorted(methods_of(type(target))):
                 outage.now = outage.attempts = 0
-                error = await error_of(getattr(target, name))
+                with holding(target) if name == "commit" else contextlib.nullcontext():
+                    error = await error_of(getattr(target, name))
                 limit = {**options, **OPTIONS.get(name, {})}.get("timeout", 30)
                 limit = LENGTHY.get(name, limit) if is_silent else limit
                 is_paced = outage.attempts <= 8 + 2 * limit

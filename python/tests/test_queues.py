@@ -159,9 +159,9 @@ def test_a_change_without_a_condition_offers_only_conditions_that_exist(client, 
     queue = client.queue(name)
     queue.add(1)
     for options in ({}, {"force": True}, {"free_id": True}):
-        with pytest.raises(trilog.TrilogError, match=r"one of address, id, state, error, key$"):
+        with pytest.raises(trilog.TrilogError, match=r"of address, id, state, error, stack, key$"):
             queue.cancel(**options)
-    with pytest.raises(trilog.TrilogError, match=r"error, key, since, until, ended_since"):
+    with pytest.raises(trilog.TrilogError, match=r"error, stack, key, since, until, ended_since"):
         queue.retry()
 
 
