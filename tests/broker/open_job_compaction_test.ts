@@ -3,6 +3,7 @@
  * no open job is removed.
  */
 
+import { deleteGroupAlone } from "../../lib/client/queues/queue_deletion.ts";
 import { assert, assertEquals } from "@std/assert";
 import { textOf } from "../../lib/base/encoding/bytes.ts";
 import { topicsOf } from "../../lib/cli/verify/topics.ts";
@@ -311,15 +312,18 @@ Deno.test("a topic that is compacted by key after a round keeps one message of e
   await world.cluster.run(5_000);
   const before = [...(await world.read("jobs")).values.keys()];
   assertEquals(before.slice(0, 2), [0, 1]);
-  const options = Object.entries(EAGER_COMPACTION).map(([name, value]) => ({ name, value }));
-  const requestId = world.client.newRequestId();
-  await world.ask(protocol.configureTopicMethod, {
-    requestId,
-    name: "jobs",
-    retentionBytes: null,
-    retentionMs: null,
-    options,
-  });
+  const configure = (changes: Record<string, string | null>) =>
+    world.ask(protocol.configureTopicMethod, {
+      requestId: world.client.newRequestId(),
+      name: "jobs",
+      retentionBytes: null,
+      retentionMs: null,
+      options: Object.entries(changes).map(([name, value]) => ({ name, value })),
+    });
+  // Only a topic that no longer holds jobs can be compacted.
+  await configure({ [protocol.UNTIL_DONE]: null });
+  await world.settle(deleteGroupAlone(world.client, "g", () => {}));
+  await configure(EAGER_COMPACTION);
   await world.cluster.run(5_000);
   assertEquals([...(await world.read("jobs")).values.keys()], before.slice(-1));
 });
