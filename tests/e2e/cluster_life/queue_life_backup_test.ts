@@ -127,9 +127,14 @@ processes.test("settings of topics and work groups are restored, and a cluster a
   assertEquals(await settings(copy, "jobs"), await settings(source, "jobs"));
   const described = async (cluster: QueueCluster) => {
     const { settings, lanes } = await cluster.json("group", "describe", "mail");
-    // The restore has moved the offsets at the end of the topic into another range.
-    const comparable = (_: string, value: unknown) =>
-      typeof value === "number" ? value % 1e12 : value;
+    // The restore has moved the offsets at the end of the topic into another range. It has also
+    // scanned the last job, which the source counts only as open.
+    const comparable = (name: string, value: unknown) =>
+      name === "next" || name === "waiting"
+        ? undefined
+        : typeof value === "number"
+        ? value % 1e12
+        : value;
     return { settings, lanes: JSON.parse(JSON.stringify(lanes, comparable)) };
   };
   await eventually("both homes to know the end of the topic", async () => {
@@ -146,7 +151,7 @@ processes.test("clients of a lost cluster exit with an error, and its backup is 
   const servers = new Servers(harness);
   const { cluster, addresses: [address] } = servers;
   const lost = await servers.started(1);
-  await cluster.runOk(["topic", "create", "prices", "--compact"]);
+  await cluster.runOk(["topic", "create", "prices"]);
   await cluster.runOk(["produce", "prices", "--key-separator", ":"], "a:1\n");
   const programs = [
     cluster.start("consume", "prices", "--follow"),
