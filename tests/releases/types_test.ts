@@ -29,6 +29,8 @@ function callbackLines(program: string): string[] {
 
 /** The upgrade notes list these properties. */
 const WITHDRAWN = ["earlyDelivery"];
+/** The upgrade notes say that `restoreBackup` now requires `machine`. These lines omit it. */
+const WITHOUT_MACHINE = /^writes<raft_RestoreOptions(>\(\{ "name"|_machine>\(given<undefined>)/;
 
 /** Removes a property from the objects of a program, and drops the lines about its type. */
 function withoutProperty(lines: readonly string[], name: string): string[] {
@@ -51,7 +53,8 @@ async function compile(sources: string): Promise<string> {
     join(cwd, "deno.json"),
     JSON.stringify({ imports, compilerOptions: options }),
   );
-  const recorded = WITHDRAWN.reduce(withoutProperty, readRecord("types"));
+  const recorded = WITHDRAWN.reduce(withoutProperty, readRecord("types"))
+    .filter((line) => !WITHOUT_MACHINE.test(line));
   const lines = [...recorded, ...callbackLines(recorded.join("\n"))];
   Deno.writeTextFileSync(join(cwd, "program.ts"), lines.join("\n"));
   const command = [Deno.execPath(), "check", "--quiet", "program.ts"];
