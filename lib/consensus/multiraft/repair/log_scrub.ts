@@ -96,7 +96,10 @@ export class LogScrub {
   private *readCheckpoint({ last }: SnapshotMeta): Steps {
     const readAt = (offset: number) => {
       using reader = this.replica.store.openSnapshot(last.index);
-      return reader?.read(offset, this.limits.rangeBytes).length ?? 0;
+      // The minifier of the lab's page inlines a `using` variable that is read only once, and the
+      // file would then stay open.
+      if (reader === null) return 0;
+      return reader.read(offset, this.limits.rangeBytes).length;
     };
     for (let offset = 0, bytes; (bytes = readAt(offset)) > 0; offset += bytes) yield bytes;
   }
