@@ -9,7 +9,7 @@ export async function refuseOutdatedActions({ page, url, api }: Scene): Promise<
   const queue = await createQueue(api, "orders");
   await queue.report("reject", { job: (await queue.start())[0] });
   await page.goto(`${url}/jobs/orders/dead`);
-  // The list stands still while a job is open.
+  // The list is not refreshed while a job is open.
   await page.click(".job.dead >> text=Details");
   await page.waitForSelector("text=is not updated while a job is open");
   await api.sendWithRetries("POST /groups/orders/jobs/retry", { address: "orders/0/0" });

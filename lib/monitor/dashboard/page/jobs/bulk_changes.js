@@ -12,7 +12,7 @@ import { groupPath } from "../queues/queues.js";
 import { ForceChoice, MAY_WAIT, withWarnings } from "./job_changes.js";
 import { printable } from "./job_text.js";
 
-/** The count of a busy queue never stands still, so it may grow by this factor. */
+/** The count of a busy queue changes constantly, so it may grow by this factor. */
 const MAX_GROWTH = 1.1;
 
 /** The button of a retry, in which `%` stands for the selection, and its effect, by state. */

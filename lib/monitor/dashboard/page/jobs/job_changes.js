@@ -1,5 +1,5 @@
 // A change of one job names the state in which the page has shown it, so the server refuses it if
-// somebody else has acted since. Each action returns the message that tells the user what happened.
+// another user has acted since. Each action returns the message that tells the user what happened.
 
 import { html } from "../preact.js";
 import { callApi, groupLabel } from "../store.js";
