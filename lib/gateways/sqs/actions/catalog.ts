@@ -26,7 +26,7 @@ export interface Queue extends QueueSettings {
 
 export function refuseCompacted({ name, isCompacted }: Queue): void {
   if (!isCompacted) return;
-  const reason = "its topic is compacted, which would delete messages that nobody has received";
+  const reason = "its topic is compacted, which would delete messages before they are received";
   throw parameterError(`Cannot use queue ${name}: ${reason}. Choose another name`);
 }
 
