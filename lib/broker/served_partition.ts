@@ -11,6 +11,7 @@ import {
   type PartitionCommand,
 } from "../partition/commands.ts";
 import type { CompactionSettings, Gaps, LostRange } from "../protocol/mod.ts";
+import { isStartOfLaterRange, lossesAhead } from "../protocol/topics/epoch_offsets.ts";
 import type { Clock } from "../base/time/clock.ts";
 import { TrilogError } from "../base/errors.ts";
 import { KeyedMutex } from "../base/async/keyed_mutex.ts";
@@ -182,7 +183,15 @@ export class ServedPartition extends ServedReplica {
   }
 
   get gaps(): Gaps {
-    return { ranges: this.lostRanges, restoredTo: this.machine.backups.restoredTo };
+    const { lostRanges, machine: { startOffset, backups } } = this;
+    const restoredTo = Math.max(backups.restoredTo, this.firstOffset);
+    if (!isStartOfLaterRange(startOffset)) return { ranges: lostRanges, restoredTo };
+    // A jump keeps the position within the range, so no message has preceded this start. Every earlier
+    // offset therefore leads to it, however many jumps lie in between.
+    return {
+      ranges: [{ from: 0, to: startOffset }, ...lossesAhead(lostRanges, startOffset)],
+      restoredTo: this.epoch === 1 ? Math.max(restoredTo, startOffset) : restoredTo,
+    };
   }
 
   /** Throws `unavailable` before the first offset is set, and while a restore writes to the topic. */

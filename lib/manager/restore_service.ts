@@ -80,7 +80,7 @@ export function serveRestores(context: GatedContext): void {
     // The administrator of some topics must not move everyone's later queues, or attract clients.
     const limited = gate.allows(call, "admin", CLUSTER)
       ? {}
-      : { offsetRange: 0, restoredFrom: null };
+      : { offsetRange: 0, restoredFrom: null, replacesCluster: false };
     return await leadership.run(openRestore, { ...request, ...limited }, "", call);
   });
   serveChange(

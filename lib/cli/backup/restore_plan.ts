@@ -219,7 +219,8 @@ function* openingSteps(
   const hasOrigins = withData && origins.length === topics.length;
   const restoredFrom = isSuccessor(summary) && hasOrigins ? clusterId : null;
   const counts = { topics: topics.length, users: users.length };
-  yield { kind: "open", request: { restoreId, ...counts, routine, offsetRange, restoredFrom } };
+  const succession = { routine, restoredFrom, replacesCluster: isSuccessor(summary) };
+  yield { kind: "open", request: { restoreId, ...counts, offsetRange, ...succession } };
 }
 
 export function topicRequestOf(

@@ -5,6 +5,7 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
+import { JUMPED_STREAMS_LEVEL, levelOf } from "../../base/levels.ts";
 import { COPY_JUMP_LEVEL } from "../../base/stored_levels.ts";
 import { laterRange, movedToRange, rangeOf } from "../../protocol/topics/epoch_offsets.ts";
 import { change } from "./command.ts";
@@ -30,6 +31,7 @@ export const jumpAfterCopy = change({
     state.counters.set("topic", state.counters.get("topic")! + Math.floor(context.timeMs));
     const fraction = draw % JUMP_DRAWS / JUMP_DRAWS;
     state.offsetRange = laterRange(highestRangeOf(state), RANGE_CHOICES, fraction);
+    if (levelOf(context) >= JUMPED_STREAMS_LEVEL) state.hasReplacedCluster = true;
     skipRegistrations(state, context);
     for (const topic of state.sortedTopics()) jumpTopic(state, topic);
   },

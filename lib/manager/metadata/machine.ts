@@ -234,6 +234,7 @@ export class MetadataMachine implements StateMachine {
     const { backupRoutine, topicOrigins, offsetRange, firstOffsets } = this.current;
     if (topicOrigins.size > 0) sizes.push(topicOrigins.size);
     if (offsetRange > 0) sizes.push(offsetRange, firstOffsets.size);
+    if (this.current.hasReplacedCluster) sizes.push(2);
     if (this.current.isClosed) sizes.push(1);
     if (this.current.chosenReplicas !== null) sizes.push(this.current.chosenReplicas);
     if (this.current.refusals.size > 0) sizes.push(this.current.refusals.size);

@@ -78,7 +78,8 @@ export const openRestore = change({
   fields: openRestoreMethod.request,
   audit: ({ restoreId, topics, users }) =>
     `finish restore of ${restoreId}, topics: ${topics}, users: ${users}`,
-  apply(state, { restoreId, routine, offsetRange, restoredFrom, ...expected }, context) {
+  apply(state, fields, context) {
+    const { restoreId, routine, offsetRange, restoredFrom, replacesCluster, ...expected } = fields;
     if (offsetRange > LAST_RANGE) throw refusal("restored_offsets_too_high");
     const topics = topicsOfRestore(state, restoreId);
     if (topics.some(({ isOpen }) => isOpen)) return;
@@ -99,6 +100,7 @@ export const openRestore = change({
     for (const user of added) state.users.set(user.name, user);
     if (added.length > 0) state.nextNumber(USERS);
     state.offsetRange = Math.max(state.offsetRange, offsetRange);
+    if (replacesCluster) state.hasReplacedCluster = true;
     skipRegistrations(state, context);
     state.isClosed = false;
     state.restoredFrom = restoredFrom ?? routine?.clusterId ?? state.restoredFrom;

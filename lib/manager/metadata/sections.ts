@@ -116,6 +116,10 @@ export const sections: readonly Section[] = [
     add: (state, range) => state.offsetRange = range,
   })),
   optional(valueSection("first_offsets", t.token, t.whole, (state) => state.firstOffsets)),
+  optional(listSection("replaced_cluster", t.flag, {
+    all: ({ hasReplacedCluster }) => hasReplacedCluster ? [true] : [],
+    add: (state, hasReplaced) => state.hasReplacedCluster = hasReplaced,
+  })),
   optional(listSection("closed", t.flag, {
     all: ({ isClosed }) => isClosed ? [true] : [],
     add: (state, isClosed) => state.isClosed = isClosed,

@@ -311,6 +311,8 @@ export class MetadataState extends LevelOneGroupState {
   readonly topicOrigins = new Map<string, TopicOrigin>();
   /** The highest range of offsets that a finished restore or a jump has chosen, or 0. */
   offsetRange = 0;
+  /** Whether the cluster has taken the place of a lost one, whose streams may be created again. */
+  hasReplacedCluster = false;
   /** Whether the cluster refuses applications. It is set only together with the cluster id. */
   isClosed = false;
   /** The first offsets other than 0, by Raft group id; see `first_offsets.ts`. */

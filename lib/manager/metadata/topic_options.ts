@@ -15,7 +15,7 @@ import {
 } from "../../protocol/topics/topic_options.ts";
 import { change } from "./command.ts";
 import { type MetadataState, type MetadataView, sortedValues } from "./state.ts";
-import { alterTopic, createTopic } from "./topics.ts";
+import { alterTopic, createTopic, insertTopic } from "./topics.ts";
 import { setFirstOffsets } from "./first_offsets.ts";
 import { refusal } from "../../base/refusals/refusal.ts";
 import type { Action } from "../../base/refusals/actions.ts";
@@ -41,7 +41,7 @@ export function addTopic(
   const { name } = fields;
   const retainedOptions = state.topicOptions.get(name) ?? [];
   refuseTooMany({ action: "create_topic", subject: name }, options);
-  createTopic.apply(state, fields, context);
+  insertTopic(state, fields, context);
   setOptions(state, name, [...retainedOptions, ...options]);
 }
 

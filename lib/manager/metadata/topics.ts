@@ -3,9 +3,11 @@
  * are placed on brokers while the command is applied.
  */
 
+import type { Decoded } from "../../base/encoding/codec.ts";
 import { levelOf } from "../../base/levels.ts";
 import { WORKFLOWS_LEVEL } from "../../base/stored_levels.ts";
 import { isValidName, limits } from "../../base/limits.ts";
+import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
 import { alterTopicMethod, createTopicMethod, deleteTopicMethod } from "../../protocol/metadata.ts";
 import { votersOf } from "../../protocol/cluster/voters.ts";
 import { holdsIds } from "../../protocol/topics/topic_options.ts";
@@ -39,28 +41,38 @@ export const createTopic = change({
   audit: ({ name, partitions }) => `create topic ${name}, partitions: ${partitions}`,
   fields: createTopicMethod.fields,
   conclusive: createTopicMethod.conclusive,
-  apply(state, fields, { timeMs }) {
-    const action: Action = { action: "create_topic", subject: fields.name };
-    if (!isValidName(fields.name)) {
-      throw refusal("invalid_topic_name");
-    }
-    if (state.topics.has(fields.name)) {
-      throw refusal("topic_exists", action);
-    }
-    refusePartitionCount(action, fields.partitions);
-    refuseTooManyPartitions(action, state, fields.partitions, limits.partitions);
-    refuseTooFewBrokers(action, state);
-    const number = state.nextNumber("topic");
-    state.touch(true);
-    state.setTopic({
-      name: fields.name,
-      number,
-      createdAtMs: timeMs,
-      settings: fields.settings,
-      partitions: newPartitions(state, { name: fields.name, number }, 0, fields.partitions),
-    });
+  apply(state, fields, context) {
+    insertTopic(state, fields, context);
+    setFirstOffsets(state, fields.name, 0);
   },
 });
+
+/** Creates a topic without options, whose partitions begin at offset 0. */
+export function insertTopic(
+  state: MetadataState,
+  fields: Decoded<typeof createTopicMethod.fields>,
+  { timeMs }: ApplyContext,
+): void {
+  const action: Action = { action: "create_topic", subject: fields.name };
+  if (!isValidName(fields.name)) {
+    throw refusal("invalid_topic_name");
+  }
+  if (state.topics.has(fields.name)) {
+    throw refusal("topic_exists", action);
+  }
+  refusePartitionCount(action, fields.partitions);
+  refuseTooManyPartitions(action, state, fields.partitions, limits.partitions);
+  refuseTooFewBrokers(action, state);
+  const number = state.nextNumber("topic");
+  state.touch(true);
+  state.setTopic({
+    name: fields.name,
+    number,
+    createdAtMs: timeMs,
+    settings: fields.settings,
+    partitions: newPartitions(state, { name: fields.name, number }, 0, fields.partitions),
+  });
+}
 
 export const alterTopic = change({
   name: "topics.alter",

@@ -7,7 +7,7 @@
  * restore writes into closed topics, which clients cannot use until the restore opens them.
  */
 
-import { PLANNED_MOVES_LEVEL } from "../../base/levels.ts";
+import { JUMPED_STREAMS_LEVEL, PLANNED_MOVES_LEVEL } from "../../base/levels.ts";
 import * as t from "../../base/encoding/codec.ts";
 import {
   BACKUP_DELAYS_LEVEL,
@@ -325,6 +325,8 @@ export const openRestoreMethod = method(
     offsetRange: t.since(OFFSET_RANGES_LEVEL, t.whole, 0),
     /** The file's cluster, if its clients may follow. The default is the one in `routine`. */
     restoredFrom: t.since(PLANNED_MOVES_LEVEL, t.nullable(t.token), null),
+    /** Whether this cluster takes the place of the file's, so that new streams begin in the range. */
+    replacesCluster: t.since(JUMPED_STREAMS_LEVEL, t.flag, false),
   },
   changed,
 );

@@ -40,6 +40,10 @@ export function movedToRange(offset: number, range: number): number {
   return range * EPOCH_OFFSETS + offset % EPOCH_OFFSETS;
 }
 
+export function isStartOfLaterRange(offset: number): boolean {
+  return offset > 0 && offset % EPOCH_OFFSETS === 0;
+}
+
 /**
  * Returns the first offset of the next epoch. `survivorEnd` is the end of the surviving log, and
  * `knownEnd` is the highest end offset that was ever reported.

@@ -49,10 +49,12 @@ Deno.test("no address is given twice, whatever the backup lacks and however ofte
   const { completed, ready, unscanned, lost } = await world.settle(late.counts());
   assertEquals([completed, ready, unscanned, lost], [1, 0, 0, 0]);
   await world.createTopic("stream");
-  assertEquals((await world.settle(world.client.enqueue("stream", "a"))).address, "stream/0/0");
+  const { address } = await world.settle(world.client.enqueue("stream", "a"));
+  assertEquals(address, `stream/0/${world.jumped(0)}`);
   const { metadata } = world.cluster.deployment.managers[0];
   const copy = new MetadataMachine();
   copy.restore(metadata.snapshot());
+  assert(copy.state.hasReplacedCluster);
   assertEquals([copy.state.offsetRange, copy.state.firstOffsets], [
     rangeOf(world),
     metadata.state.firstOffsets,

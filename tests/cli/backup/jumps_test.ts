@@ -1,10 +1,14 @@
 /** A restore gives no offset and no id of the lost cluster to anything new. */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { SERVED_LEVEL } from "../../../lib/base/levels.ts";
 import { limits } from "../../../lib/base/limits.ts";
+import { kafkaError } from "../../../lib/gateways/kafka/wire/error_codes.ts";
 import { readSummary } from "../../../lib/cli/backup/restore_summary.ts";
 import * as protocol from "../../../lib/protocol/mod.ts";
+import { readBatchHeader } from "../../../lib/protocol/batch/batch_header.ts";
 import { request } from "../../../lib/verify/sim/deployment/http.ts";
+import { RawKafkaClient } from "../../gateways/kafka/client.ts";
 import { ONE_SERVER, World } from "../../support/backup_world.ts";
 
 const WITH_HTTP = { ...ONE_SERVER, hasOtherClients: true };
@@ -52,6 +56,89 @@ Deno.test("a reader gets every new message, and hears of a loss only if it had r
   await world.burn();
   await world.restore(second);
   assertEquals(await readFrom(world, "filled", 0), { count: 5, losses: [] });
+});
+
+/** Returns a cluster that has been restored from the backup of one empty stream. */
+async function restoredWorld(scope = {}, level?: number): Promise<World> {
+  const lost = await World.start(8, ONE_SERVER, level);
+  await lost.createTopic("saved");
+  const file = await lost.backUp();
+  const world = await World.start(9, WITH_HTTP, level);
+  await world.restore(file, scope);
+  return world;
+}
+
+const startOf = (world: World, topic: string, partition = 0) =>
+  world.settle(world.client.offset(topic, partition, "earliest"));
+
+Deno.test("a reader skips nothing of a stream that the backup lacks and that is created again", async () => {
+  const world = await restoredWorld();
+  await world.createTopic("late");
+  await world.produce("late", "x", "y", "z");
+  for (let restores = 1; restores <= 2; restores += 1) {
+    assertEquals(await readFrom(world, "late", 2), { count: 3, losses: [2] });
+    assertEquals(await readFrom(world, "late", 3), { count: 3, losses: [3] });
+    assertEquals(await readFrom(world, "late", 0), { count: 3, losses: [] });
+    const file = await world.backUp();
+    await world.burn();
+    await world.restore(file);
+  }
+});
+
+Deno.test("every way to create a partition after a restore begins it in the restore's range", async () => {
+  const world = await restoredWorld();
+  const settings = { retentionBytes: 0, retentionMs: 0 };
+  await world.ask(protocol.createTopicMethod, {
+    requestId: "a",
+    name: "a",
+    partitions: 1,
+    settings,
+  });
+  await http(world, "POST /producer/register", { topic: "b" });
+  await world.settle(world.client.alterTopic("saved", { partitions: 2 }));
+  await world.settle(world.client.refresh());
+  for (const [topic, partition] of [["a", 0], ["b", 0], ["saved", 1]] as const) {
+    assertEquals(await startOf(world, topic, partition), world.jumped(0), topic);
+  }
+  const { producer_id } = await http(world, "POST /producer/register", { topic: "b" });
+  const { consumer_id } = await http(world, "POST /consumer/register", { topic: "b" });
+  await http(world, "POST /producer/produce", { topic: "b", producer_id, message: "m" });
+  const consumed = await http(world, `GET /consumer/consume?topic=b&consumer_id=${consumer_id}`);
+  assertEquals(consumed.message, "m");
+});
+
+Deno.test("new streams begin at 0 after a rehearsal, after --only and at level 9", async () => {
+  const cases = [[{ isRehearsal: true }], [{ only: ["saved"] }], [{}, SERVED_LEVEL]] as const;
+  for (const [scope, level] of cases) {
+    const world = await restoredWorld(scope, level);
+    await world.createTopic("late");
+    assertEquals(await startOf(world, "late"), 0, JSON.stringify([scope, level]));
+  }
+});
+
+Deno.test("a Kafka consumer with a lost offset gets the first new message, unless that is deleted", async () => {
+  const world = await restoredWorld();
+  await world.createTopic("late");
+  const [{ address }] = world.cluster.deployment.brokers;
+  const kafka = await world.settle(RawKafkaClient.connect(address, world.newProgram().sockets));
+  const fetch = async (topic: string, fetchOffset: number) => {
+    const partitions = [{ partition: 0, fetchOffset, partitionMaxBytes: 1_000 }];
+    const request = { maxWaitMs: 0, minBytes: 1, maxBytes: 1_000, topics: [{ topic, partitions }] };
+    const { responses } = await world.settle(kafka.ask("Fetch", 4, request));
+    const [{ errorCode, records }] = responses[0].partitions;
+    return [errorCode, records?.length ? readBatchHeader(records).baseOffset : null];
+  };
+  for (const topic of ["late", "saved"]) {
+    await startOf(world, topic);
+    assertEquals(await fetch(topic, 2), [kafkaError.none, null]);
+    await world.produce(topic, "x", "y", "z");
+    for (const offset of [0, 2]) {
+      assertEquals(await fetch(topic, offset), [kafkaError.none, world.jumped(0)]);
+    }
+    const topics = [{ name: topic, partitions: [{ partitionIndex: 0, offset: world.jumped(1) }] }];
+    await world.settle(kafka.ask("DeleteRecords", 1, { topics, timeoutMs: 5_000 }));
+    assertEquals(await fetch(topic, 2), [kafkaError.offsetOutOfRange, null]);
+  }
 });
 
 Deno.test("a rehearsal keeps the offsets of streams, but not those of queues", async () => {

@@ -128,7 +128,9 @@ export class LoneServer {
         return true;
       });
       await client.createTopic(prefix, { partitions: 1 });
-      assertEquals(await client.offset(prefix, 0, "latest"), 0, "the end of a new topic");
+      const start = await client.offset(prefix, 0, "earliest");
+      const end = await client.offset(prefix, 0, "latest");
+      assertEquals([end, end % 1e12], [start, 0], "the end of a new topic");
     } finally {
       await stop().finally(() => client.close());
     }

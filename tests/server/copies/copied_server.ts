@@ -153,7 +153,8 @@ export class CopiedServer {
     assertEquals(sent.filter((name) => name.startsWith(round)).sort(), names);
     for (const name of names.slice(0, 3)) {
       await cluster.settle(cluster.createTopic(name));
-      assertEquals(await cluster.settle(program.client.offset(name, 0, "latest")), 0, name);
+      const end = await cluster.settle(program.client.offset(name, 0, "latest"));
+      assertEquals(end, this.offsetRange * 1e12, name);
     }
     for (const name of this.oldQueues) await cluster.settle(runJob(program, name), 300_000);
     await cluster.settle(program.client.kv.set("key", round));

@@ -95,6 +95,27 @@ Deno.test("the next start completes the work after a crash in the middle of the 
   await server.assertWorks();
 });
 
+Deno.test("a reader skips nothing of a stream that is empty in the copy, or that the copy lacks", async () => {
+  const server = await CopiedServer.start(1);
+  const { machine, cluster } = server;
+  await cluster.settle(cluster.createTopic("empty"));
+  const [copy] = await server.momentsUnderLoad(1);
+  machine.stop("kill");
+  server.unpack(copy);
+  machine.start();
+  await server.untilReady();
+  const { client } = server.newProgram();
+  await cluster.settle(client.createTopic("late"));
+  for (const topic of ["empty", "late"]) {
+    for (const value of ["x", "y", "z"]) await cluster.settle(client.enqueue(topic, value));
+    const losses = [];
+    const reader = client.reader(topic, 0, { from: 2, onLoss: (from) => losses.push(from) });
+    let records = [];
+    while (records.length === 0) ({ records } = await cluster.settle(reader.next()));
+    assertEquals([records[0].offset, losses], [server.offsetRange * 1e12, [2]], topic);
+  }
+});
+
 Deno.test("no address repeats after returns to one moment", () => addressesDoNotRepeat(1));
 
 Deno.test("a running client's job reaches its own queue after a second return to one copy", async () => {

@@ -7,6 +7,7 @@
 
 import { limits } from "../../../base/limits.ts";
 import { emptyBatch, patchLeaderEpoch } from "../../../protocol/batch/batch_header.ts";
+import { endOfGapAt } from "../../../protocol/topics/epoch_offsets.ts";
 import {
   BatchReader,
   FetchService,
@@ -212,7 +213,7 @@ class PartitionOpener {
       const isolatesLargeBatch = false;
       const reader = new BatchReader(
         partition,
-        fetchOffset,
+        offsetToRead(partition, fetchOffset),
         readerBytes,
         isolation,
         isolatesLargeBatch,
@@ -234,6 +235,15 @@ class PartitionOpener {
     else indexes.add(index);
     return false;
   }
+}
+
+/**
+ * Passes a gap before the partition's first message. A client that is refused there would by default
+ * continue at the end, and skip every message since the restore.
+ */
+function offsetToRead(partition: ServedPartition, fetchOffset: number): number {
+  if (fetchOffset >= partition.machine.startOffset) return fetchOffset;
+  return endOfGapAt(partition.gaps, fetchOffset) ?? fetchOffset;
 }
 
 function barrierFor(partition: ServedPartition, offset: number): Promise<unknown> | null {
@@ -265,12 +275,13 @@ function partitionResponse(
   { request, outcome }: RequestedPartition,
   { clientId, peer, version, buffersToRelease }: RequestContext,
 ): PartitionResponse {
-  const { partition: partitionIndex, fetchOffset } = request;
+  const { partition: partitionIndex } = request;
   if (typeof outcome === "number" || outcome.failure !== null) {
     const errorCode = typeof outcome === "number" ? outcome : readErrorCodeOf(outcome.failure);
     return { partitionIndex, errorCode, highWatermark: -1, lastStableOffset: -1, records: [] };
   }
   const { partition: { startOffset, machine, replica, trace }, nextOffset, batches } = outcome;
+  const fetchOffset = outcome.offset;
   if (nextOffset > fetchOffset && !peer.signal.aborted) {
     trace.recordFetched(fetchOffset, nextOffset, clientId ?? "", peer.host);
   }
