@@ -42,6 +42,10 @@ export class PermissionGate {
   private denials: AuditEntry[] = [];
   private droppedDenials = 0;
   private isFlushScheduled = false;
+  /** The sizes that topics will have once the commands in progress are applied. */
+  private readonly reservations = new Set<
+    { readonly topic: string; readonly partitions: number }
+  >();
 
   constructor(private readonly options: PermissionGateOptions) {}
 
@@ -91,22 +95,32 @@ export class PermissionGate {
   }
 
   /**
-   * Throws `too_many_partitions` if adding partitions to a topic would exceed the cluster's limit.
+   * Throws `too_many_partitions` if growing a topic to `partitions` would exceed the cluster's limit.
+   * Otherwise they count against the limit until the call's command has ended, so this must be the last
+   * check before that command.
    */
-  requirePartitionCapacity(topic: string, added: number): void {
-    const { machine, maxPartitions } = this.options;
+  reservePartitions(call: Call, topic: string, partitions: number): void {
+    const { machine: { state }, maxPartitions, leadership } = this.options;
     // The number of brokers that a topic needs is unknown until the cluster is initialised.
-    requireClusterId(machine.state, `add partitions to ${topic}`);
-    const { partitionCount, topics } = machine.state;
+    requireClusterId(state, `add partitions to ${topic}`);
+    const countOf = (name: string) => state.topics.get(name)?.partitions.length ?? 0;
+    const added = partitions - countOf(topic);
+    if (added <= 0) return;
+    // A repeated request asks for the same partitions, so each topic counts once.
+    const reserved = new Map<string, number>();
+    for (const other of this.reservations) {
+      if (other.topic === topic) continue;
+      const missing = other.partitions - countOf(other.topic);
+      reserved.set(other.topic, Math.max(missing, reserved.get(other.topic) ?? 0));
+    }
     // The coordinator partitions do not count towards the limit.
-    const internalPartitions = topics.get(COORDINATOR_TOPIC)?.partitions.length ?? 0;
-    const userPartitions = { partitionCount: partitionCount - internalPartitions };
-    refuseTooManyPartitions(
-      { action: "add_partitions", subject: topic },
-      userPartitions,
-      added,
-      maxPartitions,
-    );
+    const stored = state.partitionCount - countOf(COORDINATOR_TOPIC);
+    const partitionCount = reserved.values().reduce((sum, count) => sum + count, stored);
+    const action = { action: "add_partitions", subject: topic } as const;
+    refuseTooManyPartitions(action, { partitionCount }, added, maxPartitions);
+    const reservation = { topic, partitions };
+    this.reservations.add(reservation);
+    leadership.afterCommand(call, () => this.reservations.delete(reservation));
   }
 
   /** Throws `invalid_argument` if users would protect nothing. `action` follows "Cannot". */

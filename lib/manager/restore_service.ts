@@ -63,7 +63,7 @@ export function serveRestores(context: GatedContext): void {
       const message = sentence`Cannot restore ${topicNoun(name)}: it is an internal topic`;
       throw new TrilogError("invalid_topic", message);
     }
-    if (!machine.state.topics.has(name)) gate.requirePartitionCapacity(name, partitions);
+    if (!machine.state.topics.has(name)) gate.reservePartitions(call, name, partitions);
   });
   serveChange(protocol.recordOriginMethod, recordOrigin, gate.cluster);
   serveChange(protocol.stageUsersMethod, stageUsers, (request, call) => {

@@ -105,7 +105,7 @@ export function serveRegistrations(context: GatedContext): { stop(): void } {
     if (mayMakeTopic) {
       gate.require(call, "admin", topic);
       if (kind === "producer" && isReservedTopic(topic)) throw reservedTopicError(topic);
-      gate.requirePartitionCapacity(topic, 1);
+      gate.reservePartitions(call, topic, 1);
     } else authorize(kind, topic, call);
     return await leadership.run(register, { ...request, mayMakeTopic }, requestId, call);
   });
