@@ -37,6 +37,32 @@ Deno.test("a file system that cannot sync directories causes one warning and is 
   assertEquals(warnings, ["EINVAL"]);
 });
 
+Deno.test("a data directory that was renamed is named as the cause, and is not created again", async () => {
+  const parent = temporaryDirectory();
+  const root = join(parent, "data");
+  const disk = new DenoDisk(root);
+  disk.open("old", "create").close();
+  throwsWith("disk_failed", () => disk.open("missing", "read"), "Cannot open missing");
+  Deno.renameSync(root, join(parent, "moved"));
+  for (
+    const use of [
+      () => disk.open("spare", "create"),
+      () => disk.open("old", "write"),
+      () => disk.rename("old", "new"),
+      () => disk.inodeOf("old"),
+      () => disk.list(""),
+      () => disk.syncDirectory(""),
+      () => disk.syncDirectories([""]),
+      () => disk.makeDirectory("groups/1"),
+    ]
+  ) {
+    const reason = "it was renamed, moved or deleted while it was in use. Move it back, or give " +
+      "its new location with --data";
+    await rejectsWith("disk_failed", () => Promise.try(use), `directory ${root}: ${reason}`);
+  }
+  assertEquals([...Deno.readDirSync(parent)].map(({ name }) => name), ["moved"]);
+});
+
 Deno.test("a file is written, extended, read, truncated and renamed", async () => {
   const disk = new DenoDisk(temporaryDirectory());
   disk.makeDirectory("a/b");

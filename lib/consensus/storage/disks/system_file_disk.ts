@@ -93,17 +93,42 @@ export class FileDisk implements Disk {
     return this.prefix + path;
   }
 
+  /** Like {@link attempt}, but blames a missing root instead of the file that was needed first. */
+  private attempt<T>(operation: string, path: string, operate: () => T, kind?: "sync"): T {
+    try {
+      return attempt(operation, path, operate, kind);
+    } catch (thrown) {
+      if (thrown instanceof TrilogError && isMissing(thrown.cause)) this.requireRoot();
+      throw thrown;
+    }
+  }
+
+  private requireRoot(): void {
+    try {
+      this.system.inodeOf(this.root);
+    } catch (cause) {
+      if (!isMissing(cause)) return;
+      const message = `Cannot use data directory ${this.root}: it was renamed, moved or deleted ` +
+        `while it was in use. Move it back, or give its new location with ${this.rootOption}, and ` +
+        "start again";
+      throw new TrilogError("disk_failed", message, { cause });
+    }
+  }
+
   makeDirectory(path: string): void {
-    attempt("create", path, () => this.system.createDirectory(this.resolve(path)));
+    // A moved directory must not come back at its old path, with only the files that are written next.
+    this.requireRoot();
+    this.attempt("create", path, () => this.system.createDirectory(this.resolve(path)));
   }
 
   list(path: string): string[] {
-    return attempt("list", path, () => {
+    return this.attempt("list", path, () => {
       try {
         return this.system.list(this.resolve(path)).sort();
       } catch (thrown) {
-        if (isMissing(thrown)) return [];
-        throw thrown;
+        if (!isMissing(thrown)) throw thrown;
+        this.requireRoot();
+        return [];
       }
     });
   }
@@ -114,19 +139,20 @@ export class FileDisk implements Disk {
   }
 
   inodeOf(path: string): number | null {
-    return attempt("examine", path, () => {
+    return this.attempt("examine", path, () => {
       try {
         return this.system.inodeOf(this.resolve(path));
       } catch (thrown) {
-        if (isMissing(thrown)) return null;
-        throw thrown;
+        if (!isMissing(thrown)) throw thrown;
+        this.requireRoot();
+        return null;
       }
     });
   }
 
   remove(path: string): void {
     if (!this.exists(path)) return;
-    attempt("remove", path, () => {
+    this.attempt("remove", path, () => {
       try {
         this.system.remove(this.resolve(path));
       } catch (thrown) {
@@ -137,7 +163,7 @@ export class FileDisk implements Disk {
   }
 
   rename(from: string, to: string): void {
-    attempt("rename", from, () => {
+    this.attempt("rename", from, () => {
       try {
         this.system.rename(this.resolve(from), this.resolve(to));
       } catch (thrown) {
@@ -147,7 +173,7 @@ export class FileDisk implements Disk {
   }
 
   syncDirectory(path: string): void {
-    attempt("sync directory", path || this.root, () => {
+    this.attempt("sync directory", path || this.root, () => {
       const directory = this.system.openDirectory(this.resolve(path));
       try {
         directory.syncNow(true);
@@ -162,7 +188,7 @@ export class FileDisk implements Disk {
   async syncDirectories(paths: readonly string[]): Promise<void> {
     await Promise.all(paths.map(async (path) => {
       const open = () => this.system.openDirectory(this.resolve(path));
-      const directory = attempt("open directory", path, open);
+      const directory = this.attempt("open directory", path, open);
       try {
         await directory.sync(true).catch((thrown) => this.ignoreUnsupportedSync(thrown));
       } catch (thrown) {
@@ -181,7 +207,7 @@ export class FileDisk implements Disk {
   }
 
   open(path: string, mode: "read" | "write" | "create"): DiskFile {
-    return attempt("open", path, () => {
+    return this.attempt("open", path, () => {
       try {
         const file = this.system.open(this.resolve(path), mode);
         return new OpenFile(this, file, path, mode === "create");
