@@ -2,14 +2,18 @@
 
 import { existsSync } from "node:fs";
 import { join } from "@std/path";
-import { birthTimeOf, CREATION_MS, stampOf } from "../../base/platform/deno_file_stamps.ts";
+import {
+  birthTimeOf,
+  CREATION_MS,
+  fileIdentityOf,
+} from "../../base/platform/deno_file_identity.ts";
 import { IDENTITY_FILE, JOURNAL_DIRECTORY } from "../../consensus/storage/directory/layout.ts";
 import type { CopySigns } from "./server_run.ts";
 
 /** `manager` and `brokers` are the paths of the data directories of one server. */
 export function systemCopySigns(manager: string, brokers: readonly string[]): CopySigns {
   return {
-    stampOf: (name) => stampOf(join(manager, name)),
+    fileIdentityOf: (name) => fileIdentityOf(join(manager, name)),
     hasCopiedJournal: () =>
       brokers.some((broker) => existsSync(join(broker, JOURNAL_DIRECTORY))) &&
       // A broker rewrites its identity for each new partition, perhaps a moment before it is copied.

@@ -11,7 +11,7 @@ import { type Disk, tryWrite, withFile } from "../../consensus/storage/disks/dis
 import { encodeChecked, Magic, readChecked } from "../../consensus/storage/file_format.ts";
 import { unlessCorrupt } from "../../consensus/storage/recovery/corrupt_file.ts";
 
-const fileStamp = t.record({
+const fileIdentityCodec = t.record({
   /** The birth time, or null if the file system reports none that can be trusted. */
   bornAtMs: t.nullable(t.whole),
   /** It is text because the number may have 64 bits. */
@@ -20,7 +20,7 @@ const fileStamp = t.record({
   isReliable: t.flag,
 });
 /** The properties that distinguish a file from its copies. */
-export type FileStamp = t.Decoded<typeof fileStamp>;
+export type FileIdentity = t.Decoded<typeof fileIdentityCodec>;
 
 const copyRecord = t.record({ atMs: t.whole, state: t.word("recovered", "suspected") });
 /** The last start on a copy. A copy stays `suspected` if the server has only warned. */
@@ -28,7 +28,7 @@ export type CopyRecord = t.Decoded<typeof copyRecord>;
 
 const runRecord = t.record({
   state: t.word("running", "stopped"),
-  stamp: fileStamp,
+  fileIdentity: fileIdentityCodec,
   lastCopy: t.nullable(copyRecord),
 });
 export type RunRecord = t.Decoded<typeof runRecord>;
@@ -39,18 +39,22 @@ export function readRun(disk: Disk): RunRecord | null {
   return payload === null ? null : runRecord.decode(unpack(payload), RUN_FILE);
 }
 
-/** Returns the stamp of a file in the manager's directory. */
-type StampOf = (name: string) => FileStamp;
+/** Returns the identity of a file in the manager's directory. */
+type FileIdentityOf = (name: string) => FileIdentity;
 
 /**
  * Replaces the file durably, and returns false if the disk is full. The old file is removed first, so
  * a crash or a full disk leaves no record at all, which is never taken for a copy.
  */
-export function writeRun(disk: Disk, content: Omit<RunRecord, "stamp">, stampOf: StampOf): boolean {
+export function writeRun(
+  disk: Disk,
+  content: Omit<RunRecord, "fileIdentity">,
+  fileIdentityOf: FileIdentityOf,
+): boolean {
   const isWritten = tryWrite(() => {
     disk.remove(RUN_FILE);
     withFile(disk, RUN_FILE, "create", (file) => {
-      file.writeAt(0, encodeRun(content, stampOf(RUN_FILE)));
+      file.writeAt(0, encodeRun(content, fileIdentityOf(RUN_FILE)));
       file.syncNow();
     });
   });
@@ -59,23 +63,27 @@ export function writeRun(disk: Disk, content: Omit<RunRecord, "stamp">, stampOf:
 }
 
 /**
- * Replaces the file with one that has a new stamp, unless the disk is full. Nothing is synced, because
+ * Replaces the file with one that has a new identity, unless the disk is full. Nothing is synced, because
  * either file, or an empty one, is right after a power failure.
  */
-export function renewRun(disk: Disk, content: Omit<RunRecord, "stamp">, stampOf: StampOf): void {
+export function renewRun(
+  disk: Disk,
+  content: Omit<RunRecord, "fileIdentity">,
+  fileIdentityOf: FileIdentityOf,
+): void {
   const name = RUN_FILE + TEMPORARY_SUFFIX;
   tryWrite(() => {
     disk.remove(name);
-    const stamp = withFile(disk, name, "create", (file) => {
-      const created = stampOf(name);
+    const fileIdentity = withFile(disk, name, "create", (file) => {
+      const created = fileIdentityOf(name);
       file.writeAt(0, encodeRun(content, created));
       return created;
     });
     disk.rename(name, RUN_FILE);
     // NTFS can give a renamed file the birth time of the one that it replaces, and some mounts derive
     // inode numbers from paths. The next crash would then look like a copy.
-    const renamed = stampOf(RUN_FILE);
-    if (renamed.bornAtMs === stamp.bornAtMs && renamed.inode === stamp.inode) return;
+    const renamed = fileIdentityOf(RUN_FILE);
+    if (renamed.bornAtMs === fileIdentity.bornAtMs && renamed.inode === fileIdentity.inode) return;
     withFile(disk, RUN_FILE, "write", (file) => {
       file.truncate(0);
       file.writeAt(0, encodeRun(content, renamed));
@@ -83,6 +91,9 @@ export function renewRun(disk: Disk, content: Omit<RunRecord, "stamp">, stampOf:
   });
 }
 
-function encodeRun(content: Omit<RunRecord, "stamp">, stamp: FileStamp): Uint8Array {
-  return encodeChecked(Magic.run, 0, pack(runRecord.encode({ ...content, stamp })));
+function encodeRun(
+  content: Omit<RunRecord, "fileIdentity">,
+  fileIdentity: FileIdentity,
+): Uint8Array {
+  return encodeChecked(Magic.run, 0, pack(runRecord.encode({ ...content, fileIdentity })));
 }

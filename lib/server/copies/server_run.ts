@@ -20,7 +20,7 @@ import { removeFilesAheadOfSegments } from "../../consensus/storage/recovery/tor
 import { COPY_CONSEQUENCES, COPY_RISKS } from "../../protocol/cluster/copy_consequences.ts";
 import {
   type CopyRecord,
-  type FileStamp,
+  type FileIdentity,
   readRun,
   renewRun,
   type RunRecord,
@@ -32,8 +32,8 @@ import { readStoredCluster } from "./stored_cluster.ts";
 
 /** What the file system knows beyond the content of the files. */
 export interface CopySigns {
-  /** Returns the stamp of a file in the manager's directory. */
-  stampOf(name: string): FileStamp;
+  /** Returns the identity of a file in the manager's directory. */
+  fileIdentityOf(name: string): FileIdentity;
   /**
    * Returns whether a broker has a journal, which a clean stop removes, and some identity file was
    * born after its last change.
@@ -91,7 +91,7 @@ export class ServerRun {
     const { manager, signs, joinsOthers, clock, logger } = this.options;
     const last = readRun(manager);
     this.lastCopy = last?.lastCopy ?? null;
-    if (last !== null) this.kind = startKindOf(last, signs.stampOf(RUN_FILE));
+    if (last !== null) this.kind = startKindOf(last, signs.fileIdentityOf(RUN_FILE));
     // A power failure may take the content of a file that has just been renewed.
     else if (manager.exists(RUN_FILE)) this.kind = "crash";
     if (isMarkedAsCopied(manager)) return this.prepareJump();
@@ -183,7 +183,7 @@ export class ServerRun {
       if (now.syncs === last.syncs && now.atMs - last.atMs < IDLE_RENEWAL_MS) return;
       last = now;
       try {
-        renewRun(manager, { state: "running", lastCopy: this.lastCopy }, signs.stampOf);
+        renewRun(manager, { state: "running", lastCopy: this.lastCopy }, signs.fileIdentityOf);
       } catch (thrown) {
         this.renewalTimer?.cancel();
         onFatal(thrown);
@@ -193,6 +193,6 @@ export class ServerRun {
 
   private write(state: RunRecord["state"]): void {
     const { manager, signs } = this.options;
-    writeRun(manager, { state, lastCopy: this.lastCopy }, signs.stampOf);
+    writeRun(manager, { state, lastCopy: this.lastCopy }, signs.fileIdentityOf);
   }
 }

@@ -26,7 +26,7 @@ onLinux.test("a server with two cores jumps on a copy, but not after a crash or 
   Deno.removeSync(join(copy, "broker-2"), { recursive: true });
   await harness.runWith("cp", ["-a", join(moved, "broker-2"), copy]);
   await server.process.terminate();
-  const { isReliable } = systemCopySigns(join(copy, "manager"), []).stampOf("run");
+  const { isReliable } = systemCopySigns(join(copy, "manager"), []).fileIdentityOf("run");
   assertEquals(await server.start(copy), isReliable ? "jumps" : "warns");
   if (!isReliable) await server.applyRemedy(copy);
   await server.assertWorks();

@@ -36,7 +36,7 @@ export class CopiedServer {
     server.cluster = await VirtualCluster.start(seed, options, undefined, ({ deployment }) => {
       server.machine = deployment.brokers[0] as ServerMachine;
       server.machine.copySigns = {
-        stampOf: (name) => server.stamp(`manager/${name}`),
+        fileIdentityOf: (name) => server.fileIdentity(`manager/${name}`),
         hasCopiedJournal: () => false,
       };
       deployment.handleExit = (machine, error) => {
@@ -47,7 +47,7 @@ export class CopiedServer {
     return server;
   }
 
-  private stamp(path = RUN) {
+  private fileIdentity(path = RUN) {
     const inode = this.machine.disk.inodeOf(path)!;
     if (!this.births.has(inode)) this.births.set(inode, ++this.counter);
     return { bornAtMs: this.births.get(inode)!, inode: "1", isReliable: this.isReliable };
@@ -81,7 +81,7 @@ export class CopiedServer {
 
   /** Returns a function that takes the disk back to this moment, as the snapshot of a volume does. */
   snapshot(): () => void {
-    const [files, { bornAtMs }] = [this.moment(), this.stamp()];
+    const [files, { bornAtMs }] = [this.moment(), this.fileIdentity()];
     return () => {
       this.unpack(files);
       this.births.set(this.machine.disk.inodeOf(RUN)!, bornAtMs);

@@ -191,7 +191,7 @@ Deno.test("explain reports a start on a copy for a day, also after a restart", a
   }
 });
 
-Deno.test("on a file system without reliable stamps, the server only warns", async () => {
+Deno.test("on a file system without reliable file identities, the server only warns", async () => {
   const server = await CopiedServer.start(1);
   server.isReliable = false;
   await startOnMixture(server, () => false);

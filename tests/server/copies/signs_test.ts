@@ -20,14 +20,14 @@ import { startKindOf } from "../../../lib/server/copies/start_kind.ts";
 import { rejectsWith } from "../../support/refusals.ts";
 import { temporaryDirectory } from "../../support/surroundings.ts";
 
-const STAMP = { bornAtMs: 1, inode: "7", isReliable: true };
+const FILE_IDENTITY = { bornAtMs: 1, inode: "7", isReliable: true };
 
 function recordingLogger() {
   const warnings: string[] = [];
   return { warnings, logger: { ...silentLogger, warn: (text) => warnings.push(String(text)) } };
 }
 
-Deno.test("only a running server's file with another reliable stamp is a copy", () => {
+Deno.test("only a running server's file with another reliable identity is a copy", () => {
   for (
     const [state, written, present, kind] of [
       ["running", {}, {}, "crash"],
@@ -41,15 +41,19 @@ Deno.test("only a running server's file with another reliable stamp is a copy", 
       ["stopped", {}, { bornAtMs: 2 }, "move"],
     ] as const
   ) {
-    const run = { state, stamp: { ...STAMP, ...written }, lastCopy: null };
-    assertEquals(startKindOf(run, { ...STAMP, ...present }), kind, JSON.stringify([run, present]));
+    const run = { state, fileIdentity: { ...FILE_IDENTITY, ...written }, lastCopy: null };
+    assertEquals(
+      startKindOf(run, { ...FILE_IDENTITY, ...present }),
+      kind,
+      JSON.stringify([run, present]),
+    );
   }
 });
 
 Deno.test("a stop on a full disk leaves no record of a running server", () => {
   const disk = new DenoDisk(temporaryDirectory());
-  assert(writeRun(disk, { state: "running", lastCopy: null }, () => STAMP));
-  assertEquals(readRun(disk), { state: "running", stamp: STAMP, lastCopy: null });
+  assert(writeRun(disk, { state: "running", lastCopy: null }, () => FILE_IDENTITY));
+  assertEquals(readRun(disk), { state: "running", fileIdentity: FILE_IDENTITY, lastCopy: null });
   const refuse = () => {
     throw new TrilogError("disk_full", "Cannot write: test");
   };
@@ -57,11 +61,14 @@ Deno.test("a stop on a full disk leaves no record of a running server", () => {
   assertEquals(readRun(disk), null);
 });
 
-Deno.test("a crash is no copy on a file system that changes the stamp of a renamed file", () => {
+Deno.test("a crash is no copy on a file system that changes the identity of a renamed file", () => {
   const disk = new DenoDisk(temporaryDirectory());
-  const stampOf = (name: string) => ({ ...STAMP, bornAtMs: name === "run" ? 1 : 1_000_000 });
-  renewRun(disk, { state: "running", lastCopy: null }, stampOf);
-  assertEquals(startKindOf(readRun(disk)!, stampOf("run")), "crash");
+  const fileIdentityOf = (name: string) => ({
+    ...FILE_IDENTITY,
+    bornAtMs: name === "run" ? 1 : 1_000_000,
+  });
+  renewRun(disk, { state: "running", lastCopy: null }, fileIdentityOf);
+  assertEquals(startKindOf(readRun(disk)!, fileIdentityOf("run")), "crash");
 });
 
 Deno.test("a mark that another user has created is confirmed without being opened", () => {

@@ -8,13 +8,16 @@ const XFS = 0x58465342;
 const BTRFS = 0x9123683e;
 /** The type of tmpfs. */
 const IN_MEMORY = 0x01021994;
-/** The types of Linux's `statfs` whose stamps last. `deno task suite file-systems` tries those on disks. */
+/**
+ * The types of Linux's `statfs` whose file identities last. `deno task suite file-systems` tries those
+ * on disks.
+ */
 const RELIABLE_TYPES = [EXT, XFS, BTRFS, IN_MEMORY];
 
 /** A file is created and written within this time, unless its disk stalls. */
 export const CREATION_MS = 100;
 
-export function stampOf(
+export function fileIdentityOf(
   path: string,
 ): { bornAtMs: number | null; inode: string; isReliable: boolean } {
   const type = fileSystemTypeOf(path);
