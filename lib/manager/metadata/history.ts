@@ -6,6 +6,7 @@
 
 import * as t from "../../base/encoding/codec.ts";
 import { HISTORY_LEVEL } from "../../base/stored_levels.ts";
+import { OUTAGES_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { leaderChange } from "./command.ts";
 
@@ -18,6 +19,15 @@ export const recordHistorySample = leaderChange({
   since: HISTORY_LEVEL,
   fields: t.record({ seen: t.text }),
   apply({ history }, { seen }, { timeMs }) {
+    if (history.majorityMs !== null) history.confirmMajority(timeMs);
     if (seen.length <= limits.momentCharacters) history.add({ timeMs, seen });
   },
+});
+
+/** The leader commits this command every few seconds, so that a long pause shows an outage. */
+export const confirmMajority = leaderChange({
+  name: "cluster.confirm_majority",
+  since: OUTAGES_LEVEL,
+  fields: t.record({}),
+  apply: ({ history }, _, { timeMs }) => history.confirmMajority(timeMs),
 });

@@ -42,7 +42,7 @@ import { relaxProbation, setLeaderRack } from "./leader_rack.ts";
 import { setDefaultRetention } from "./default_retention.ts";
 import { addAssignedPartitions, createAssignedTopic } from "./replica_assignments.ts";
 import { drain, removeBroker } from "./drains.ts";
-import { recordHistorySample } from "./history.ts";
+import { confirmMajority, recordHistorySample } from "./history.ts";
 import {
   levelOneGroupCommands,
   nextGroupGeneration,
@@ -117,6 +117,7 @@ const commandList: readonly AnyCommand[] = [
   setGrant,
   recordAuditEntries,
   recordHistorySample,
+  confirmMajority,
   applyTimeStep,
 ];
 const commands = new Map(commandList.map((command) => [command.name, command]));

@@ -132,6 +132,10 @@ export const sections: readonly Section[] = [
     all: (state) => state.history.list,
     add: (state, sample) => state.history.add(sample),
   })),
+  optional(listSection("majority", t.whole, {
+    all: ({ history: { majorityMs } }) => majorityMs === null ? [] : [majorityMs],
+    add: (state, majorityMs) => state.history.majorityMs = majorityMs,
+  })),
   optional(listSection("refusals", storedRefusal, {
     all: (state) => state.refusals.stored(),
     add: (state, refusal) => state.refusals.add(refusal),

@@ -216,14 +216,34 @@ export interface BrokerLoad {
   readonly leaders: number;
 }
 
+/**
+ * The four seconds between two confirmations and an ordinary election take less. An outage of ten
+ * seconds takes more, although a leader still appends entries just after it has lost its majority.
+ */
+const MIN_OUTAGE_MS = 8_000;
+
 /** The samples of the cluster's state (see `history.ts`), limited by age and by total size. */
 class SampleHistory {
+  /** The last time at which the managers are known to have had a majority, or null. */
+  majorityMs: number | null = null;
   private moments: HistorySample[] = [];
   private characters = 0;
 
   /** The samples, oldest first. */
   get list(): readonly HistorySample[] {
     return this.moments;
+  }
+
+  /** Whether no sample of the cluster's state has been stored since the last outage. */
+  get endsWithOutage(): boolean {
+    return this.moments.at(-1)?.seen.startsWith('{"outageMs":') ?? false;
+  }
+
+  /** Records an outage if the previous confirmation is too old. */
+  confirmMajority(timeMs: number): void {
+    const outageMs = timeMs - (this.majorityMs ?? timeMs);
+    if (outageMs >= MIN_OUTAGE_MS) this.add({ timeMs, seen: JSON.stringify({ outageMs }) });
+    this.majorityMs = timeMs;
   }
 
   add(moment: HistorySample): void {
@@ -261,7 +281,8 @@ type MutatingMethod =
 type ReadOnly<Part> = Part extends Map<infer Key, infer Value> ? ReadonlyMap<Key, Value>
   : Part extends Set<infer Item> ? ReadonlySet<Item>
   : Part extends (infer Item)[] ? readonly Item[]
-  : Part extends SampleHistory ? Pick<SampleHistory, "list">
+  : Part extends SampleHistory
+    ? Readonly<Pick<SampleHistory, "list" | "majorityMs" | "endsWithOutage">>
   : Part extends TopicChanges ? Pick<TopicChanges, "since">
   : Part extends RequestResults ? Pick<RequestResults, "size" | "has" | "get" | "stored">
   : Part extends StoredRefusals ? Pick<StoredRefusals, "size" | "stored">

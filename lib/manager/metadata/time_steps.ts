@@ -9,5 +9,10 @@ export const applyTimeStep = change({
   name: "cluster.time_step",
   since: BACKDATED_STATE_LEVEL,
   fields: t.record({ fromMs: t.whole, stepMs: t.whole }),
-  apply: ({ requests }, { fromMs, stepMs }) => requests.postpone(fromMs, stepMs),
+  apply({ requests, history }, { fromMs, stepMs }, { timeMs }) {
+    requests.postpone(fromMs, stepMs);
+    // A corrected clock is no outage.
+    if (history.majorityMs === null) return;
+    history.majorityMs = Math.min(timeMs, history.majorityMs + stepMs);
+  },
 });

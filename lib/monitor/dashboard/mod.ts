@@ -174,14 +174,19 @@ function workRoute({ client, clock }: FeedOptions): Route {
 /**
  * Serves the cluster's recorded states of the last day for the timeline. `after` is the timestamp
  * of the newest record that the page already has. In the response, `moments` holds the samples of
- * the cluster's state, and `acts` holds all of that day's entries of the audit log.
+ * the cluster's state, `majorityMs` is the last time at which the managers had a majority, and `acts`
+ * holds all of that day's entries of the audit log.
  */
 function historyRoute(
   { managers: serverManagers, clock }: Pick<Client, "managers" | "clock">,
 ): Route {
   return viewRoute("history", async ({ parameters, managers, remainingMs }) => {
     const afterMs = parameters.optionalWhole("after") ?? 0;
-    const { moments } = await serverManagers.request(historyMethod, { afterMs }, remainingMs());
+    const { moments, majorityMs } = await serverManagers.request(
+      historyMethod,
+      { afterMs },
+      remainingMs(),
+    );
     const oldestMs = clock.wallMs() - limits.historyMs;
     // The audit log is read with the permissions of the user who views the page.
     const actions = await managers.request(auditMethod, { consistency: "stale" }, remainingMs())
@@ -194,6 +199,7 @@ function historyRoute(
       );
     return {
       moments: moments.map(({ timeMs, seen }) => ({ timeMs, ...JSON.parse(seen) })),
+      majorityMs,
       acts: actions,
     };
   });

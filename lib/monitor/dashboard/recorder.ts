@@ -25,7 +25,6 @@ import {
 } from "../explain/reports/recent_history.ts";
 import { changedParts, isEvent, longestLags, momentOf } from "./history_records.ts";
 import { JobActivity } from "./job_activity.ts";
-import { LeaderlessTime } from "./leaderless_time.ts";
 
 const POLL_INTERVAL_MS = 2_000;
 /**
@@ -33,6 +32,8 @@ const POLL_INTERVAL_MS = 2_000;
  * status of 10,000 partitions takes the leader about 50 ms.
  */
 const POLL_MS_PER_PARTITION = 1;
+/** It is below two polling intervals, so that a timer that fires early skips no confirmation. */
+const MIN_CONFIRMATION_INTERVAL_MS = 3_000;
 const METRICS_INTERVAL_MS = 60_000;
 /** A broker that has just started may be too busy to return its metrics in time. */
 const MAX_EARLY_POLLS = 4;
@@ -46,8 +47,10 @@ export interface RecorderOptions {
   readonly client: Pick<Client, "managers" | "askServer">;
   /** Returns this manager's Raft term if it is the leader, and null otherwise. */
   readonly term: () => number | null;
-  /** Returns the leader of the managers that this one knows, or null. */
-  readonly leader: () => string | null;
+  /** Commits an entry, from whose time the managers' state machine derives the outages. */
+  readonly confirmMajority: (term: number) => Promise<unknown>;
+  /** Returns whether no sample has been stored since the last outage. */
+  readonly endsWithOutage: () => boolean;
   readonly status: () => Promise<ClusterStatus>;
   readonly store: (term: number, sample: string) => Promise<unknown>;
 }
@@ -57,7 +60,7 @@ export class Recorder {
   private readonly callServer: CallServer;
   private isPolling = false;
   private nextPollMs = -Infinity;
-  private readonly leaderless = new LeaderlessTime();
+  private lastConfirmationMs = -Infinity;
   private lastRecord: Moment | null = null;
   private lastRecordMs = -Infinity;
   private lastFullRecordMs = -Infinity;
@@ -91,13 +94,20 @@ export class Recorder {
   private startPoll(): void {
     const term = this.options.term();
     const nowMs = this.options.clock.monotonicMs();
-    this.leaderless.observe(this.options.leader(), term !== null, nowMs);
-    // Another leader may record changes meanwhile, so the next record must be complete.
     if (term === null) {
+      // Another leader may record changes meanwhile, so the next record must be complete.
       this.lastRecord = null;
       this.jobActivity = new JobActivity();
+      return;
     }
-    if (term === null || this.isPolling || nowMs < this.nextPollMs) return;
+    // A poll can take many seconds, which must not look like an outage.
+    if (nowMs - this.lastConfirmationMs >= MIN_CONFIRMATION_INTERVAL_MS) {
+      this.lastConfirmationMs = nowMs;
+      this.options.confirmMajority(term).catch(
+        ignoreBecause("the next entry records the outage", undefined),
+      );
+    }
+    if (this.isPolling || nowMs < this.nextPollMs) return;
     this.isPolling = true;
     this.poll(term).catch((thrown) => {
       this.lastRecord = null;
@@ -122,9 +132,7 @@ export class Recorder {
     const sample = momentOf(evidenceOf(status, { contacts, lags: this.lags }));
     const directories = Object.fromEntries(this.directories);
     const moment = { ...sample, directories, pages: Object.fromEntries(this.pages) };
-    const recordMs = clock.monotonicMs();
-    const outage = this.leaderless.unrecorded(recordMs);
-    if ("outageMs" in outage || nowMs - this.lastFullRecordMs >= FULL_SAMPLE_INTERVAL_MS) {
+    if (this.options.endsWithOutage() || nowMs - this.lastFullRecordMs >= FULL_SAMPLE_INTERVAL_MS) {
       this.lastRecord = null;
     }
     const changes = changedParts(moment, this.lastRecord);
@@ -136,8 +144,7 @@ export class Recorder {
       this.recordedFlags.clear();
     }
     this.lastRecordMs = nowMs;
-    await store(term, JSON.stringify(this.withFlags({ ...changes, ...metrics, ...outage })));
-    this.leaderless.markRecorded(recordMs);
+    await store(term, JSON.stringify(this.withFlags({ ...changes, ...metrics })));
     this.lastRecord = moment;
   }
 

@@ -4,6 +4,7 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
+import { OUTAGES_LEVEL } from "../../base/levels.ts";
 import { readMethod } from "../method.ts";
 
 export const historySample = t.record({
@@ -23,4 +24,6 @@ export const historyMethod = readMethod("manager.history", {
 }, {
   /** The samples that the answering manager has, oldest first. */
   moments: t.list(historySample),
+  /** The last time at which the managers had a majority, as far as that manager knows. */
+  majorityMs: t.since(OUTAGES_LEVEL, t.nullable(t.whole), null),
 });

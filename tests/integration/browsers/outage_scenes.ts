@@ -1,7 +1,7 @@
 /** These scenes kill servers, and compare the pages with the times at which the cluster was down. */
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { recordHistorySample } from "../../../lib/manager/metadata/history.ts";
+import { confirmMajority, recordHistorySample } from "../../../lib/manager/metadata/history.ts";
 import { eventually, type RunningProcess } from "../../../tools/harness/harness.ts";
 import { clusterOf } from "../../manager/metadata/fixture.ts";
 import type { Page } from "../../support/packages.ts";
@@ -27,17 +27,13 @@ export async function showDayOfHistory({ page, url }: Scene): Promise<void> {
   const managers = clusterOf(1);
   const startMs = Date.now() - 1_500 * MINUTE_MS;
   const servers = { s1: ["alive", 1, 0] };
-  for (let minute = 0; minute <= 1_500; minute += 1) {
-    managers.timeMs = startMs + minute * MINUTE_MS;
+  for (let second = 0; second <= 1_500 * 60; second += 5) {
+    managers.timeMs = startMs + second * 1_000;
+    const minute = second / 60;
     const full = minute % 30 === 15 && { said: ["fine", "All is well"], servers, topics: {} };
-    const seen = {
-      servers,
-      ...full,
-      rate: 5,
-      behind: {},
-      ...minute === 615 && { outageMs: 10_000 },
-    };
-    managers.run(recordHistorySample, { term: 1, seen: JSON.stringify(seen) });
+    const seen = JSON.stringify({ servers, ...full, rate: 5, behind: {} });
+    if (Number.isInteger(minute)) managers.run(recordHistorySample, { term: 1, seen });
+    else if (second !== 615 * 60 - 5) managers.run(confirmMajority, { term: 1 });
   }
   const moments = managers.machine.state.history.list.map(({ timeMs, seen }) => (
     { timeMs, ...JSON.parse(seen) }

@@ -70,27 +70,27 @@ const outline = (states: { timeMs: number; gap?: string }[]) =>
 Deno.test("no record is extended over an outage or a long gap", () => {
   const states = expandRecords([
     { timeMs: 0, servers: {} },
-    { timeMs: 10_000, ...FULL, outageMs: null },
-    { timeMs: 70_000, ...FULL, outageMs: 12_000 },
-    { timeMs: 90_000, ...FULL, outageMs: null },
-    { timeMs: 95_000, ...FULL, outageMs: 60_000 },
+    { timeMs: 10_000, ...FULL },
+    { timeMs: 70_000, outageMs: 12_000 },
+    { timeMs: 90_000, outageMs: 19_000 },
+    { timeMs: 92_000, ...FULL },
     { timeMs: 400_000 },
   ]);
   assertEquals(outline(states), [
-    ...["10 record", "58 outage", "70 record", "70 before_outage", "90 record"],
-    ...["90 outage", "95 record", "95 unknown", "400 record"],
+    ...["10 record", "58 outage", "70 unknown", "71 outage", "90 unknown"],
+    ...["92 record", "92 unknown", "400 record"],
   ]);
 });
 
 Deno.test("the last record does not stand for the present during an outage, or without news", () => {
   const after = (outage: object | null, knownUntilMs: number, nowMs = knownUntilMs) =>
-    outline(statesAfter({ timeMs: 10_000 }, outage, knownUntilMs, nowMs));
+    outline(statesAfter({ timeMs: 10_000 }, outage, knownUntilMs, nowMs, 18_000));
   const outage = { fromMs: 20_000, noticedMs: 24_000, untilMs: null };
   assertEquals(after(null, 60_000), []);
   assertEquals(after(null, 200_000), ["10 unknown"]);
   assertEquals(after(null, 30_000, 60_000), ["30 unknown"]);
   assertEquals(after(outage, 60_000), ["20 outage"]);
-  assertEquals(after({ ...outage, fromMs: null }, 60_000), ["10 before_outage", "24 outage"]);
+  assertEquals(after({ ...outage, fromMs: null }, 60_000), ["18 before_outage", "24 outage"]);
   assertEquals(after({ ...outage, untilMs: 50_000 }, 60_000), ["20 outage", "50 unknown"]);
   assertEquals(after({ fromMs: 1_000, noticedMs: 5_000, untilMs: 11_000 }, 60_000), []);
 });

@@ -1,27 +1,17 @@
 /** A preview refuses what its operation refuses, changes nothing, and predicts the operation's effect. */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { groupProgress, resetGroup } from "../../../lib/client/consumer/group_offsets.ts";
 import { describeWork } from "../../../lib/client/jobs/work_groups.ts";
-import { Access } from "../../../lib/protocol/access/access.ts";
 import { describeGroupMethod, listGroupsMethod } from "../../../lib/protocol/mod.ts";
-import { ClusterApi } from "../../../lib/server/cluster_api.ts";
 import { VirtualCluster } from "../../support/virtual_cluster.ts";
+import { apiOf } from "./dashboard.ts";
 
 async function dashboard(brokers: number) {
   const cluster = await VirtualCluster.start(1, { managers: 1, brokers });
-  const [{ server: process, address }] = cluster.deployment.managers;
-  const options = { access: new Access(true), managers: [address], hostNames: [] };
-  const api = new ClusterApi({ ...options, process, operations: true });
+  const api = apiOf(cluster);
   await cluster.settle(cluster.createTopic("t"));
-  const send = async (fields: object) => {
-    const head = { from: "127.0.0.1:1", method: "POST", path: "/dashboard/operation", query: "" };
-    const [body, { signal }] = [utf8(JSON.stringify(fields)), new AbortController()];
-    return JSON.parse(
-      (await cluster.settle(api.handle({ ...head, headers: {}, body, signal }))).body,
-    );
-  };
+  const send = (fields: object) => api("POST /dashboard/operation", fields);
   return { cluster, client: cluster.program.client, send };
 }
 

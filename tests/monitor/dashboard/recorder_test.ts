@@ -5,8 +5,9 @@ import { assert, assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
 import { limits } from "../../../lib/base/limits.ts";
 import { silentLogger } from "../../../lib/base/logging/logger.ts";
-import { recordHistorySample } from "../../../lib/manager/metadata/history.ts";
+import { confirmMajority, recordHistorySample } from "../../../lib/manager/metadata/history.ts";
 import { MetadataMachine } from "../../../lib/manager/metadata/machine.ts";
+import { applyTimeStep } from "../../../lib/manager/metadata/time_steps.ts";
 import { Recorder } from "../../../lib/monitor/dashboard/recorder.ts";
 import type { Moment } from "../../../lib/monitor/explain/reports/recent_history.ts";
 import { clusterOf } from "../../manager/metadata/fixture.ts";
@@ -27,7 +28,8 @@ Deno.test("the record of a quiet minute is short, and an event is recorded at on
     logger: silentLogger,
     client,
     term: () => 3,
-    leader: () => "m1",
+    confirmMajority: () => Promise.resolve(),
+    endsWithOutage: () => false,
     status: () => Promise.resolve(status),
     store: (_, seen) => Promise.resolve(kept.push(JSON.parse(seen))),
   });
@@ -65,7 +67,8 @@ Deno.test("each minute's record has the jobs of that minute, and none from anoth
     logger: silentLogger,
     client,
     term: () => term,
-    leader: () => term === null ? "m2" : "m1",
+    confirmMajority: () => Promise.resolve(),
+    endsWithOutage: () => false,
     status: () => Promise.resolve(cluster()),
     store: (_, seen) => Promise.resolve(recorded.push(JSON.parse(seen).jobs)),
   });
@@ -79,38 +82,26 @@ Deno.test("each minute's record has the jobs of that minute, and none from anoth
   client.close();
 });
 
-Deno.test("a new leader records how long the managers had none, unless another has had time for that", async () => {
-  /** Each phase has a leader and its length in seconds. The recorder belongs to m1. */
-  const outagesAfter = async (...phases: [string | null, number][]) => {
-    const clock = new VirtualClock();
-    const client = clientOf(cluster);
-    const outages: Moment["outageMs"][] = [];
-    let leader: string | null = null;
-    const recorder = new Recorder({
-      clock,
-      logger: silentLogger,
-      client,
-      term: () => leader === "m1" ? 3 : null,
-      leader: () => leader,
-      status: () => Promise.resolve(cluster()),
-      store: (_, seen) => Promise.resolve(outages.push(JSON.parse(seen).outageMs)),
-    });
-    // The phases begin between the recorder's polls.
-    await clock.run(1_000);
-    for (const [name, seconds] of phases) {
-      leader = name;
-      await clock.run(seconds * 1_000);
-    }
-    recorder.stop();
-    client.close();
-    return outages.filter((outageMs) => outageMs !== undefined);
+Deno.test("a long pause between two entries is an outage, also after a snapshot, but a time step is none", () => {
+  const managers = clusterOf(1);
+  const confirmAfter = (pauseMs: number) => {
+    // The fixture adds a millisecond for each entry.
+    managers.timeMs += pauseMs - 1;
+    managers.run(confirmMajority, { term: 1 });
   };
-  assertEquals(await outagesAfter(["m1", 200]), [null], "a start");
-  assertEquals(await outagesAfter(["m2", 10], [null, 2], ["m1", 200]), [], "an election");
-  assertEquals(await outagesAfter(["m2", 10], [null, 6], ["m1", 200]), [8_000]);
-  assertEquals(await outagesAfter(["m1", 10], [null, 80], ["m1", 10]), [null, 82_000]);
-  assertEquals(await outagesAfter(["m2", 10], [null, 20], ["m3", 2], ["m1", 10]), [24_000]);
-  assertEquals(await outagesAfter(["m2", 10], [null, 20], ["m3", 10], ["m1", 10]), []);
+  for (const pauseMs of [1, 4_000, 7_000]) confirmAfter(pauseMs);
+  managers.machine.restore(managers.machine.snapshot());
+  confirmAfter(9_000);
+  const fromMs = managers.timeMs;
+  managers.timeMs += 60_000;
+  managers.run(applyTimeStep, { fromMs, stepMs: 60_000 });
+  confirmAfter(4_000);
+  managers.timeMs += 19_999;
+  managers.run(recordHistorySample, { term: 1, seen: "{}" });
+  assertEquals(
+    managers.machine.state.history.list.map(({ seen }) => JSON.parse(seen)),
+    [{ outageMs: 9_000 }, { outageMs: 20_000 }, {}],
+  );
 });
 
 Deno.test("the history is limited in age and size, and survives a restart", () => {

@@ -46,7 +46,8 @@ async function historyOf(
   for (term of [1, 2]) {
     const recorder = new Recorder({
       ...{ clock, logger: silentLogger, client, term: () => term },
-      leader: () => "m1",
+      confirmMajority: () => Promise.resolve(),
+      endsWithOutage: () => false,
       status: () => Promise.resolve(status),
       store: (_, seen) => Promise.resolve(moments.push({ timeMs: 0, seen })),
     });

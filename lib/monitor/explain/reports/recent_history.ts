@@ -52,10 +52,10 @@ export interface Moment {
   /** The number of active work groups for which `jobs` had no room. */
   readonly moreJobs?: number;
   /**
-   * For how long the managers had no leader before this sample, or null if that began before the
-   * recording manager started.
+   * For how long the managers committed nothing before this time. Their state machine stores it as a
+   * sample of its own.
    */
-  readonly outageMs?: number | null;
+  readonly outageMs?: number;
 }
 
 /**

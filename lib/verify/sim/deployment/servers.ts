@@ -142,6 +142,8 @@ export class ServerMachine extends BrokerMachine {
   api: ClusterApi | null = null;
   /** Lets the server look for a copy. Its syncs would change the timing of the stored plans. */
   copySigns: CopySigns | null = null;
+  /** Lets the server record outages. Its entries would change the timing of the stored plans too. */
+  recordsOutages = false;
   protected override readonly roots = ["broker", "manager"];
 
   protected override launch({ disk, ...options }: ProcessOptions): Program {
@@ -162,7 +164,11 @@ export class ServerMachine extends BrokerMachine {
       run,
       disks: { manager, broker },
       ...this.commandLine(),
-      manager: { ...managerSettings(this.world), recordsHistory: true },
+      manager: {
+        ...managerSettings(this.world),
+        recordsHistory: true,
+        recordsOutages: this.recordsOutages,
+      },
       managerSizes: managerSizes(this.world),
       broker: this.brokerSettings(),
       openHttp: (host) => {

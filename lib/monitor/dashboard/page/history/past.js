@@ -28,11 +28,16 @@ export function expandRecords(moments) {
   const states = [];
   let before = null;
   for (const { rate = null, behind = null, outageMs, said, servers, topics, timeMs } of moments) {
-    if (before !== null) {
-      const fromMs = timeMs - (outageMs ?? 0);
-      if (outageMs === null) states.push(gapAfter(before, "before_outage"));
-      else if (fromMs - before.timeMs > MAX_GAP_MS) states.push(gapAfter(before, "unknown"));
-      if (outageMs > 0) states.push(gapAfter(before, "outage", fromMs));
+    const fromMs = timeMs - (outageMs ?? 0);
+    const last = states.at(-1);
+    if (last && !last.gap && fromMs - last.timeMs > MAX_GAP_MS) {
+      states.push(gapAfter(last, "unknown"));
+    }
+    if (outageMs > 0) {
+      // The state after an outage is unknown until the new leader has stored a sample.
+      states.push({ gap: "outage", timeMs: Math.max(fromMs, (last?.timeMs ?? 0) + 1) });
+      states.push({ gap: "unknown", timeMs });
+      continue;
     }
     // The managers drop the oldest records, so the first ones may lack their earlier parts.
     if (before === null && !(said && servers && topics)) continue;
@@ -44,14 +49,15 @@ export function expandRecords(moments) {
 
 /**
  * Returns the states after the last record. `outage` is the last one that the page's server has
- * observed, and `knownUntilMs` is the time until which the page has all records.
+ * observed, `knownUntilMs` is the time until which the page has all records, and `majorityMs` is the
+ * last time at which the records show a majority.
  */
-export function statesAfter(last, outage, knownUntilMs, nowMs) {
+export function statesAfter(last, outage, knownUntilMs, nowMs, majorityMs) {
   if (last === undefined) return [];
   if (outage && (outage.untilMs === null || outage.noticedMs > last.timeMs)) {
     const { fromMs, noticedMs, untilMs } = outage;
     return [
-      ...fromMs === null ? [gapAfter(last, "before_outage")] : [],
+      ...fromMs === null ? [gapAfter(last, "before_outage", majorityMs)] : [],
       gapAfter(last, "outage", fromMs ?? noticedMs),
       ...untilMs === null ? [] : [gapAfter(last, "unknown", untilMs)],
     ];
@@ -62,9 +68,10 @@ export function statesAfter(last, outage, knownUntilMs, nowMs) {
 
 async function fetchNewRecords(previous = NO_HISTORY) {
   const afterMs = previous.moments.at(-1)?.timeMs ?? 0;
-  const { moments, acts } = await callApi(`/dashboard/history?after=${afterMs}`);
+  const { moments, majorityMs, acts } = await callApi(`/dashboard/history?after=${afterMs}`);
   return {
     moments: moments.length === 0 ? previous.moments : [...previous.moments, ...moments],
+    majorityMs,
     acts,
   };
 }
@@ -78,12 +85,13 @@ export function useHistory() {
 }
 
 /** Returns the states of a history until now, oldest first. Each lasts until the next. */
-export function useStates({ moments, atMs, failure }) {
+export function useStates({ moments, majorityMs, atMs, failure }) {
   const recorded = useMemo(() => expandRecords(moments), [moments]);
   const nowMs = serverNowMs();
   const isCurrent = failure === null && store.link === "live";
   const { outage } = store.entries.get("cluster");
-  const recent = statesAfter(recorded.at(-1), outage, isCurrent ? nowMs : atMs, nowMs);
+  const knownUntilMs = isCurrent ? nowMs : atMs;
+  const recent = statesAfter(recorded.at(-1), outage, knownUntilMs, nowMs, majorityMs);
   const lostMs = store.newsMs + store.offsetMs;
   // An outage may have ended since the server last answered.
   const isCutOff = store.link === "lost" && recent.at(-1)?.gap === "outage";
