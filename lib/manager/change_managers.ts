@@ -12,6 +12,7 @@ import {
 } from "../consensus/node/protocol.ts";
 import { serve } from "../protocol/calls.ts";
 import { method } from "../protocol/method.ts";
+import { STARTED } from "../protocol/users.ts";
 import type { GatedContext } from "./gate.ts";
 import { auditRequestId } from "./leadership.ts";
 import { administrative, deduplicatedBy } from "../base/requests/effects.ts";
@@ -40,7 +41,7 @@ export function serveManagerChanges({ rpc, machine, leadership, gate }: GatedCon
     gate.cluster(change, call);
     const action = auditTextOf(change);
     const isRemoval = change.action === "remove";
-    // An addition is audited when it is accepted, so its completion needs a record of its own.
+    // Earlier releases audit an addition as done when it is accepted, so its completion has its own id.
     const completionId = auditRequestId(call, action, isRemoval ? "done" : "complete", requestId);
     if (machine.state.requests.has(completionId)) return isRemoval ? "removed" : "voter";
     /** Records an outcome in the audit log once, however often the request is repeated. */
@@ -56,7 +57,7 @@ export function serveManagerChanges({ rpc, machine, leadership, gate }: GatedCon
         call.signal,
         call.received,
       );
-      await recordOutcome("done");
+      await recordOutcome(isRemoval || state === "voter" ? "done" : STARTED);
       if (state === "voter") await leadership.run(recordAuditEntries, { acts: [] }, completionId);
       return state;
     } catch (thrown) {

@@ -168,6 +168,9 @@ export const offerUsersToManagerMethod = method(
   },
 );
 
+/** The outcome of an operation whose first step has succeeded, and whose later steps may still fail. */
+export const STARTED = "started";
+
 /** The fields of an administrative operation, whether it succeeded or was refused. */
 const auditFields = {
   /** The user name, or the kind of connection (`peer`, `client` or `anonymous`). */
@@ -176,7 +179,7 @@ const auditFields = {
   from: t.text,
   /** The operation, such as `delete topic logs`. */
   act: t.text,
-  /** The result, which is `done` or an error code. */
+  /** The result, which is `done`, {@link STARTED} or an error code. */
   outcome: t.text,
 };
 

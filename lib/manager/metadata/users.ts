@@ -19,6 +19,7 @@ import {
   isKeyGrant,
   removeUserMethod,
   setPasswordMethod,
+  STARTED,
   type StoredAuditEntry,
   type UserRecord,
 } from "../../protocol/users.ts";
@@ -123,7 +124,7 @@ export function appendAuditEntry(
   level: number = FIRST_LEVEL,
 ): void {
   const act = truncateAuditText(entry.act);
-  const earlier = entry.outcome === "done" || level < REPEATED_REFUSALS_LEVEL
+  const earlier = ["done", STARTED].includes(entry.outcome) || level < REPEATED_REFUSALS_LEVEL
     ? -1
     : audit.findLastIndex((other) =>
       other.act === act && other.who === entry.who && other.outcome === entry.outcome &&

@@ -64,34 +64,32 @@ export async function planGroupReset(context: OperationContext): Promise<Operati
 function consumerReset(context: OperationContext, { group, topic, to, targets }: Reset): Plan {
   const { client, managers, remainingMs } = context;
   const name = displayGroupName(group);
+  const preview = async () => {
+    const description = await managers.request(describeGroupMethod, { group }, remainingMs());
+    requireConsume(context, group, [topic, ...description.group.topics]);
+    const count = description.members.length;
+    if (count > 0) {
+      throw refusal("group_has_members", { action: "reset_group", subject: name, count });
+    }
+    const progress = (await groupProgress(client, description)).filter((one) =>
+      one.topic === topic
+    );
+    if (progress.length === 0) throw invalid(group, `it does not read ${topic}`);
+    const lag = progress.reduce((sum, one) => sum + one.lag, 0);
+    return to === "latest"
+      ? `Group ${name} skips the ${counted(lag, "message")} of ${topic} that it has not consumed.`
+      : `Group ${name} reads all retained messages of ${topic} again. It is ` +
+        `${counted(lag, "message")} behind now.`;
+  };
   return {
-    async preview() {
-      const description = await managers.request(describeGroupMethod, { group }, remainingMs());
-      requireConsume(context, group, [topic, ...description.group.topics]);
-      const count = description.members.length;
-      if (count > 0) {
-        throw refusal("group_has_members", { action: "reset_group", subject: name, count });
-      }
-      const progress = (await groupProgress(client, description)).filter((one) =>
-        one.topic === topic
-      );
-      if (progress.length === 0) throw invalid(group, `it does not read ${topic}`);
-      const lag = progress.reduce((sum, one) => sum + one.lag, 0);
-      return to === "latest"
-        ? `Group ${name} skips the ${counted(lag, "message")} of ${topic} that it has not consumed.`
-        : `Group ${name} reads all retained messages of ${topic} again. It is ` +
-          `${counted(lag, "message")} behind now.`;
-    },
-    async run() {
-      let hasBegun = false;
-      const reserving = managersForReset(context, () => hasBegun = true);
-      await setCommittedOffsets(client, group, topic, targets, reserving).catch(async (thrown) => {
-        // The managers have audited the first step only.
-        if (hasBegun) await audit(context, { group, topic }, toTrilogError(thrown).code);
-        throw thrown;
-      });
-      return `Group ${name} was reset in ${counted(targets.length, "partition")}`;
-    },
+    preview,
+    run: () =>
+      audited(context, { group, topic }, async () => {
+        // The first step would create a group that does not exist, or add the topic to it.
+        await preview();
+        await setCommittedOffsets(client, group, topic, targets, managersForReset(context));
+        return `Group ${name} was reset in ${counted(targets.length, "partition")}`;
+      }),
   };
 }
 
@@ -122,12 +120,12 @@ async function workReset(
           `${counted(sum("dead"), "dead job")}. This cannot be undone.`
         : `${group} runs every job that ${topic} still stores again, including finished ones.`;
     },
-    async run() {
-      await context.received.admitChange();
-      await resetWork(partitionsOf(context), group, partitionRefs);
-      await audit(context, reset, "done");
-      return `Group ${group} was reset in ${counted(targets.length, "partition")}`;
-    },
+    run: () =>
+      audited(context, reset, async () => {
+        await context.received.admitChange();
+        await resetWork(partitionsOf(context), group, partitionRefs);
+        return `Group ${group} was reset in ${counted(targets.length, "partition")}`;
+      }),
   };
 }
 
@@ -151,13 +149,20 @@ function invalid(group: string, reason: string): TrilogError {
   );
 }
 
-function audit(
-  context: OperationContext,
+/** Runs a reset, and records how it has ended. */
+async function audited(
+  { audit, principal, from }: OperationContext,
   { group, topic }: Pick<Reset, "group" | "topic">,
-  outcome: string,
-): Promise<unknown> {
+  run: () => Promise<string>,
+): Promise<string> {
   const act = `reset group ${group} in topic ${topic}`;
-  return context.audit({ who: principalName(context.principal), from: context.from, act, outcome });
+  const entry = { who: principalName(principal), from, act };
+  const message = await run().catch(async (thrown) => {
+    await audit({ ...entry, outcome: toTrilogError(thrown).code });
+    throw thrown;
+  });
+  await audit({ ...entry, outcome: "done" });
+  return message;
 }
 
 /**
@@ -166,14 +171,11 @@ function audit(
  */
 function managersForReset(
   { managers, received, requestId }: OperationContext,
-  onReserved: () => void,
 ): Exchange["managers"] {
   return {
     async request(method, request, deadlineMs) {
       await received.admitChange();
-      const response = await managers.request(method, { ...request, requestId }, deadlineMs);
-      onReserved();
-      return response;
+      return await managers.request(method, { ...request, requestId }, deadlineMs);
     },
   };
 }

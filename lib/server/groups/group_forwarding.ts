@@ -28,6 +28,7 @@ import {
   reserveGenerationMethod,
 } from "../../protocol/mod.ts";
 import { requireLogin, serve } from "../../protocol/calls.ts";
+import { STARTED } from "../../protocol/users.ts";
 import type { ExtensionContext } from "../../manager/extension.ts";
 import { RESPONSE_MARGIN_MS } from "../../manager/leadership.ts";
 
@@ -144,7 +145,8 @@ export class GroupForwarder {
       );
     };
     return forwardInParts(method, request, send).then(async (response) => {
-      await recordOutcome?.("done");
+      // The caller of a reservation has yet to store the offsets.
+      await recordOutcome?.(method.name === reserveGenerationMethod.name ? STARTED : "done");
       return response;
     }, async (thrown) => {
       const { code, retryable } = toTrilogError(thrown);

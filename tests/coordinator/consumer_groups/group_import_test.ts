@@ -121,7 +121,7 @@ Deno.test("an administrative operation at a coordinator is recorded once in the 
   for (const _ of [1, 2]) await managers.ask(deleteGroupMethod, removal);
   const { audit } = managers.servers.get("m1")!.machine.state;
   assertEquals(audit.map(({ who, act: action, outcome }) => `${who}: ${action}: ${outcome}`), [
-    "root: reset group g in topic t: done",
+    "root: reset group g in topic t: started",
     "root: delete group g: done",
   ]);
 });

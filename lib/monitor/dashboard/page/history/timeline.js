@@ -43,8 +43,11 @@ export const GAPS = {
 
 export const gapsOf = (states, untilMs) => spansOf(states, untilMs, ({ gap = null }) => gap);
 
+/** What follows the text of an operation that was neither refused nor has failed, by outcome. */
+const ACCEPTED = { done: "", started: ", started" };
+
 export function describeOperation({ timeMs, who, act, outcome }) {
-  return `${time(timeMs)} ${who}: ${act}${outcome === "done" ? "" : `, not done: ${outcome}`}`;
+  return `${time(timeMs)} ${who}: ${act}${ACCEPTED[outcome] ?? `, not done: ${outcome}`}`;
 }
 
 export function useWidth() {
@@ -111,7 +114,7 @@ function ServerRow({ id, top, nameHeight, states, untilMs, x, right }) {
   const leaderSpans = spansOf(
     states,
     untilMs,
-    (state) => (serverSample(state)?.[1] ?? 0) > 0 ? "leads" : null,
+    (state) => serverSample(state)?.[1] > 0 || serverSample(state)?.[3] ? "leads" : null,
   );
   const repairSpans = spansOf(
     states,
@@ -206,7 +209,7 @@ function OperationsRow({ operations, top, left, right, x }) {
     <line class="grid" x1=${left} x2=${right} y1=${bottom} y2=${bottom} />
     ${operations.map((operation) =>
       html`
-        <circle class=${operation.outcome === "done" ? "act" : "act refused"} cx=${x(
+        <circle class=${operation.outcome in ACCEPTED ? "act" : "act refused"} cx=${x(
           operation.timeMs,
         )} cy=${top + 13} r="4">
           <title>${describeOperation(operation)}</title>
