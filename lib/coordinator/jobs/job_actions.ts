@@ -1,10 +1,9 @@
 /** PURE. An operator's request to retry or cancel jobs becomes changes of the job table here. */
 
-import type { LogMs } from "../../base/time/time_kinds.ts";
 import type { changeJobsMethod } from "../../protocol/jobs/jobs.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/method.ts";
 import type { WorkGroup } from "./table/work_group.ts";
-import { visibleStateOf } from "./search/job_search.ts";
+import { type SearchContext, separatingAwaiting, visibleStateOf } from "./search/job_search.ts";
 import type { ChangeKind, JobChanges } from "./table/changes.ts";
 import { type JobRange, spanValueOf } from "./table/job_states.ts";
 import {
@@ -37,16 +36,30 @@ export function applyAction(
     RequestOf<typeof changeJobsMethod>,
     "action" | "jobs" | "force"
   >,
-  { nowMs, level }: { readonly nowMs: LogMs; readonly level: number },
+  { nowMs, level, awaitingIn }: Pick<SearchContext, "nowMs" | "awaitingIn"> & {
+    readonly level: number;
+  },
   changes: JobChanges,
 ): Omit<ResponseOf<typeof changeJobsMethod>, "originals" | "reported"> {
   // The numbers are looked up within the group, because the caller is authorized only for it.
-  const tables = new Map(sharePartitions.values().map(({ number, table }) => [number, table]));
+  const owners = new Map(sharePartitions.values().map((owner) => [owner.number, owner]));
+  const awaitingByNumber = new Map<number, readonly number[] | undefined>();
   const counts = { changed: 0, refused: 0, mayBeStale: false, cancelling: 0, cleanedUp: 0 };
   for (const expected of expectedJobs) {
     const { sharePartition } = expected;
-    const ranges = tables.get(sharePartition)?.list(expected.from, expected.to) ?? [];
-    for (const jobs of separatingRecorded(records, sharePartition, ranges)) {
+    const owner = owners.get(sharePartition);
+    if (owner === undefined) continue;
+    const awaiting = awaitingByNumber.getOrInsertComputed(
+      sharePartition,
+      () => awaitingIn?.(owner),
+    );
+    const ranges = owner.table.list(expected.from, expected.to);
+    for (
+      const jobs of separatingAwaiting(
+        awaiting,
+        separatingRecorded(records, sharePartition, ranges),
+      )
+    ) {
       const state = visibleStateOf(jobs, nowMs);
       const isAsExpected = expected.state === null ||
         (state === expected.state && spanValueOf(jobs) === expected.stamp);

@@ -15,6 +15,8 @@ export interface CountedPartition {
   readonly endOffset: number;
   /** The lost ranges before the end offset. It is null or absent if they are unknown. */
   readonly lostRanges?: readonly LostRange[] | null;
+  /** The offsets of the jobs that wait for another job with their id. They count as delayed. */
+  readonly awaiting?: readonly number[];
 }
 
 const INVISIBLE = classesOf("invisible");
@@ -30,7 +32,10 @@ export function jobCounts(
 ): JobCounts {
   const sum = (count: (table: WorkTable) => number) =>
     partitions.reduce((total, { table }) => total + count(table), 0);
-  const delayed = sum((table) => table.delayedAt(nowMs));
+  const dueButAwaiting = partitions
+    .flatMap(({ table, awaiting = [] }) => awaiting.map((offset) => table.at(offset)!))
+    .filter(({ state, dueAtMs }) => state === "waiting" && dueAtMs <= nowMs).length;
+  const delayed = sum((table) => table.delayedAt(nowMs)) + dueButAwaiting;
   const suspended = sum((table) => table.suspendedAt(nowMs));
   const overdue = sum((table) => table.dueAt(INVISIBLE, nowMs).count);
   const ready = sum((table) => table.count("waiting")) - delayed + overdue;

@@ -78,6 +78,23 @@ export function awaitedJobsOf(state: StepState, { name, sharePartitions }: WorkG
   });
 }
 
+/** Returns the offsets of a share partition's jobs that wait for another job with their id, in order. */
+export function awaitingOffsetsIn(state: StepState, owner: SharePartition): number[] {
+  if (state.records.isEmpty) return [];
+  const results = state.results.of(owner.group);
+  const ids = state.group(owner.group)!.sharePartitions.values().flatMap(({ number }) => {
+    const { cancelled = [], succeeded = [] } = state.records.of(number) ?? {};
+    // A job that is merely succeeded holds up only the jobs of its own share partition.
+    return [...cancelled, ...number === owner.number ? succeeded : []]
+      .flatMap((offset) => results?.idOf(number, offset)?.id ?? []);
+  });
+  return [...new Set(ids)].flatMap((id) => [...results!.unfinishedWith(id)])
+    .filter(({ sharePartition, offset }) =>
+      sharePartition === owner.number && jobAwaitedBy(state, owner, offset) !== null
+    )
+    .map(({ offset }) => offset).sort((left, right) => left - right);
+}
+
 function awaitedWithId(
   state: StepState,
   owner: SharePartition,

@@ -33,7 +33,12 @@ export interface SearchContext {
   readonly recordOf?: (sharePartition: number, offset: number) => JobRecord | undefined;
   readonly runOf?: (sharePartition: number, offset: number) => RunningJob | null;
   readonly obstacleOf?: (owner: SharePartition, offset: number) => ListedJob["obstacle"];
+  /** Returns the offsets of the jobs that wait for another job with their id, in order. */
+  readonly awaitingIn?: (owner: SharePartition) => readonly number[];
 }
+
+/** A job that waits for another one with its id is delayed, even while it is due. */
+export type VisibleRange = JobRange & { readonly isAwaiting?: boolean };
 
 /** The fields of a listed job that only the leader of its coordinator knows. */
 export type RunningJob = Pick<ListedJob, "progress" | "startedAtMs">;
@@ -57,15 +62,36 @@ export const STORED_STATES: Readonly<Record<VisibleState | "any", readonly JobSt
 const PAGE_ERROR_BYTES = 512 * 1024;
 
 /** Returns the state that users see, or null for a finished job. It agrees with `jobCounts`. */
-export function visibleStateOf(job: JobRange, nowMs: LogMs): VisibleState | null {
-  const { state, dueAtMs, isSuspended } = job;
+export function visibleStateOf(job: VisibleRange, nowMs: LogMs): VisibleState | null {
+  const { state, dueAtMs, isSuspended, isAwaiting } = job;
   if (state === "waiting") {
+    if (isAwaiting) return "delayed";
     return dueAtMs <= nowMs ? "ready" : isSuspended ? "suspended" : "delayed";
   }
   if (state === "invisible") return dueAtMs <= nowMs ? "ready" : "running";
   if (state === "leased") return "running";
   if (state === "copied") return "dead";
   return state === "finished" ? null : state;
+}
+
+/** Splits ranges so that each of the `awaiting` offsets is alone and marked. Both must ascend. */
+export function* separatingAwaiting(
+  awaiting: readonly number[] | undefined,
+  ranges: Iterable<JobRange>,
+): Generator<VisibleRange, void, void> {
+  if (!awaiting?.length) return yield* ranges;
+  let at = 0;
+  for (const jobs of ranges) {
+    let { from } = jobs;
+    for (; at < awaiting.length && awaiting[at] < jobs.to; at += 1) {
+      const offset = awaiting[at];
+      if (offset < from) continue;
+      if (offset > from) yield { ...jobs, from, to: offset };
+      from = offset + 1;
+      yield { ...jobs, from: offset, to: from, isAwaiting: true };
+    }
+    if (from < jobs.to) yield { ...jobs, from };
+  }
 }
 
 /**
@@ -176,8 +202,9 @@ export function describeJob(
 ): ListedJob | null {
   const { number, topic, partition, raftGroupId, table } = sharePartition;
   const job = table.at(offset);
-  const state = job && visibleStateOf(job, nowMs);
-  if (job === null || state === null) return null;
+  if (job === null || job.state === "finished") return null;
+  const obstacle = obstacleOf?.(sharePartition, offset) ?? null;
+  const state = visibleStateOf({ ...job, isAwaiting: obstacle?.awaits !== undefined }, nowMs)!;
   const { dueAtMs, diedAtMs, priority, attempts } = job;
   const run = state === "running" ? runOf?.(number, offset) : null;
   const hasDueTime = state === "ready" || state === "delayed" ||
@@ -199,12 +226,12 @@ export function describeJob(
       .map((error) => ({ ...error, atMs: time.toDate(error.atMs, nowMs) })),
     progress: run?.progress ?? recordOf?.(number, offset)?.lifetime?.progress ?? null,
     startedAtMs: run?.startedAtMs ?? null,
-    obstacle: obstacleOf?.(sharePartition, offset) ?? null,
+    obstacle,
   };
 }
 
 function* matches(
-  { group, failures, nowMs }: SearchContext,
+  { group, failures, nowMs, awaitingIn }: SearchContext,
   { state, topic, error, stack, after }: JobQuery,
 ): Generator<Match, void, void> {
   const hasText = error === null ? null : errorMatcher(error, stack);
@@ -216,7 +243,7 @@ function* matches(
     const candidates = hasText === null
       ? sharePartition.table.listIn(STORED_STATES[state ?? "any"], from, Infinity, dueByMs)
       : jobsWithError(failures, sharePartition, from, hasText);
-    for (const jobs of candidates) {
+    for (const jobs of separatingAwaiting(awaitingIn?.(sharePartition), candidates)) {
       const visible = visibleStateOf(jobs, nowMs);
       if (visible !== null && visible === (state ?? visible)) yield { sharePartition, jobs };
     }

@@ -23,6 +23,7 @@ import {
   matchesNewJobs,
   type SearchContext,
   selectionOf,
+  separatingAwaiting,
   visibleStateOf,
 } from "./job_search.ts";
 import type { MessageSource } from "../message_source.ts";
@@ -115,9 +116,10 @@ class KeySearch {
     const { sharePartition, query } = this;
     if (sharePartition === undefined) return;
     const context = this.options.current();
+    const awaiting = context.awaitingIn?.(sharePartition);
     for (const { from, to } of rangesOf(this.found)) {
       // The errors were checked before the read, and a job keeps them.
-      for (const jobs of sharePartition.table.list(from, to)) {
+      for (const jobs of separatingAwaiting(awaiting, sharePartition.table.list(from, to))) {
         const state = visibleStateOf(jobs, context.nowMs);
         if (state !== null && state === (query.state ?? state)) yield { sharePartition, jobs };
       }

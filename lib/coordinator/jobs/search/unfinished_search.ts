@@ -18,7 +18,7 @@ import {
 } from "../../../protocol/topics/search.ts";
 import type { JobMatcher } from "../../../protocol/topics/search_matching.ts";
 import type { SharePartition } from "../table/work_group.ts";
-import { STORED_STATES, visibleStateOf } from "./job_search.ts";
+import { separatingAwaiting, STORED_STATES, visibleStateOf } from "./job_search.ts";
 import type { JobRange } from "../table/job_states.ts";
 import {
   factsAt,
@@ -157,11 +157,13 @@ function lateResults(
  * windows that widen while they hold few spans.
  */
 function newestSpans(
-  { nowMs, time }: SearchedContext,
-  { table }: SharePartition,
+  { nowMs, time, awaitingIn }: SearchedContext,
+  owner: SharePartition,
   matcher: JobMatcher,
   range: OffsetRange,
 ): RangesFrom {
+  const { table } = owner;
+  const awaiting = awaitingIn?.(owner);
   const state = matcher.filter.state ?? (matcher.needsEnd ? "dead" : null);
   const matches = (jobs: JobRange) =>
     (state === null || visibleStateOf(jobs, nowMs) === state) &&
@@ -177,7 +179,7 @@ function newestSpans(
       width = Math.max(MAX_SPANS, Math.ceil((to - from) / 4));
       continue;
     }
-    ranges.push(...spans.filter(matches));
+    ranges.push(...separatingAwaiting(awaiting, spans).filter(matches));
     examined += spans.length;
     [to, width] = [from, 2 * width];
   }
