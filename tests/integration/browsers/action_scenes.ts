@@ -127,12 +127,8 @@ export async function cancelWhatWasCounted({ page, url, api }: Scene): Promise<v
   await page.waitForSelector("dialog h2:text-is('Cancel 3 dead jobs?')");
   await kill(2, "Invalid VAT number");
   await page.click(CONFIRM);
-  await page.waitForSelector("dialog .failed:has-text('has grown to 5 jobs')");
-  assertEquals((await queue.describe()).counts.dead, 30);
-  await page.waitForSelector("dialog h2:text-is('Cancel 5 dead jobs?')");
-  await page.click(CONFIRM);
-  await page.waitForSelector(".notice:has-text('Cancelled 5 jobs.')");
-  assertEquals((await queue.describe()).counts.dead, 25);
+  await page.waitForSelector(".notice:has-text('Cancelled 3 jobs.')");
+  assertEquals((await queue.describe()).counts.dead, 27);
 
   await page.goto(`${url}/search?text=timeout&group=invoices`);
   await page.waitForSelector("h2:text-is('20 jobs so far')");
@@ -140,5 +136,5 @@ export async function cancelWhatWasCounted({ page, url, api }: Scene): Promise<v
   await page.waitForSelector("dialog label:has-text('invoices: 25 jobs')");
   await page.click(CONFIRM);
   await page.waitForSelector(".notice:has-text('Retried 25 jobs.')");
-  await eventually("no dead job", async () => (await queue.describe()).counts.dead === 0);
+  await eventually("two dead jobs", async () => (await queue.describe()).counts.dead === 2);
 }

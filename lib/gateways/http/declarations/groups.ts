@@ -290,6 +290,10 @@ const changeJobs = {
       flag,
       "With `error`, also selects the failed jobs whose errors are not all stored.",
     ),
+    counted: optional(
+      text,
+      "A token with which the dashboard limits a filter to the jobs that it has counted.",
+    ),
   },
   // A request without any condition would change all jobs, which is probably a mistake.
   rules: {

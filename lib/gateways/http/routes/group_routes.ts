@@ -22,6 +22,7 @@ import type {
 import { readVersions } from "../../../client/jobs/version_summary.ts";
 import { warningsInQueueTerms } from "../../../client/queues/queue_lookup.ts";
 import { byTopicPartition } from "../../../protocol/mod.ts";
+import { countedPartsOf } from "./counted_jobs.ts";
 import { callerClient } from "./caller_client.ts";
 import { deletionHandlers } from "./deletion_routes.ts";
 import type { InputOf } from "../schema/declaration.ts";
@@ -145,13 +146,14 @@ async function changeJobs(
 ): Promise<HttpResponse> {
   const jobs = jobGroupOf(client, exchange, input.group);
   const warnings: Text[] = [];
+  const partsOf = input.counted === undefined ? undefined : countedPartsOf(input.counted);
   const result = await jobs.change(action, selectionOf(input, times), {
     includeMissingErrors: input.include_missing_errors,
     onWarning: keepingPhrases((warning) => warnings.push(warning)),
     ...action === "cancel" &&
       { freeId: input.free_id, freeFinishedId: input.free_finished_id, force: input.force },
     ...action === "retry" && { skipReported: input.skip_reported },
-  }, { state: input.state });
+  }, { state: input.state, partsOf });
   const { count, freedIds, reported, cancelling, cleanedUp } = result;
   const isUnconditional = (input.address ?? input.id) !== undefined && input.state === undefined;
   if (action === "retry" && count + reported + cleanedUp === 0 && isUnconditional) {

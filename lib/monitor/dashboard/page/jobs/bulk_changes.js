@@ -1,5 +1,4 @@
-// An action on all jobs that match a filter first counts them, and is refused if many more match by
-// the time the user confirms.
+// An action on all jobs that match a filter first counts them, and then changes only those.
 
 import { html } from "../preact.js";
 import { callApi, groupLabel } from "../store.js";
@@ -7,13 +6,9 @@ import { Waiting } from "../shared/components.js";
 import { Choice, Dialog } from "../shared/dialog.js";
 import { counted } from "../shared/formatters.js";
 import { useResponse } from "../shared/requests.js";
-import { jobsIn } from "../queues/queue_health.js";
 import { groupPath } from "../queues/queues.js";
 import { ForceChoice, MAY_WAIT, withWarnings } from "./job_changes.js";
 import { printable } from "./job_text.js";
-
-/** The count of a busy queue changes constantly, so it may grow by this factor. */
-const MAX_GROWTH = 1.1;
 
 /** The button of a retry, in which `%` stands for the selection, and its effect, by state. */
 export const BULK_RETRIES = {
@@ -35,26 +30,12 @@ export function SkipReportedChoice() {
 
 export const isFiltered = (filter) => Object.keys(filter).length > 1;
 
-/** The queue's own counts include the ready jobs that it has not read yet. */
-async function countMatches(group, filter) {
-  if (isFiltered(filter)) {
-    return await callApi(`/dashboard/count?${new URLSearchParams({ group, ...filter })}`);
-  }
-  const { counts } = await callApi(groupPath(group));
-  return { count: jobsIn(filter.state, counts), isComplete: true, withoutErrors: 0 };
-}
-
 async function changeMatches({ group, verb, filter }, shown, values) {
   const { freeId, force, includeMissingErrors, [SKIP_REPORTED]: skipsReported } = values;
-  const total = ({ count, withoutErrors }) => count + (includeMissingErrors ? withoutErrors : 0);
-  const count = total(await countMatches(group, filter));
-  if (count > total(shown) * MAX_GROWTH) {
-    const reason = `their number has grown to ${counted(count, "job")}. Confirm again to proceed`;
-    throw new Error(`Cannot ${verb} the jobs: ${reason}`);
-  }
   const isRetry = verb === "retry";
   const response = await callApi(`${groupPath(group)}/jobs/${verb}`, {
     ...filter,
+    counted: shown.counted,
     ...isRetry && filter.state === "dead" && { skip_reported: Boolean(skipsReported) },
     ...!isRetry && !freeId && { free_id: false },
     ...force && { force: true },
@@ -71,12 +52,12 @@ async function changeMatches({ group, verb, filter }, shown, values) {
 export function BulkDialog({ group, verb, filter, hasSteps }) {
   const { state, topic, error, key } = filter;
   const isRetry = verb === "retry";
-  const read = () => countMatches(group, filter);
+  // A failed action must not bring jobs into the next try that the user has not seen counted.
+  const read = (previous) =>
+    previous ?? callApi(`/dashboard/count?${new URLSearchParams({ group, ...filter })}`);
   const { answer: shown, failure, isLoading } = useResponse("count", null, { read });
   const label = isRetry ? BULK_RETRIES[state].label : "Cancel %";
-  const jobs = shown === null
-    ? `the ${state} jobs`
-    : `${shown.isComplete ? "" : "at least "}${counted(shown.count, `${state} job`)}`;
+  const jobs = shown === null ? `the ${state} jobs` : counted(shown.count, `${state} job`);
   const scope = [
     `This applies to every ${state} job of ${groupLabel(group)}`,
     topic && `in ${topic}`,
@@ -91,7 +72,9 @@ export function BulkDialog({ group, verb, filter, hasSteps }) {
       isDestructive=${!isRetry} isReady=${shown !== null && !isLoading}
       submit=${(values) => changeMatches({ group, verb, filter }, shown, values)}>
       ${shown === null && html`<${Waiting} failure=${failure} text="Counting the jobs …" />`}
-      <p>${`${scope}, on all pages. ${effect}`}</p>
+      <p>${`${scope}, on all pages, but to none that arrives after this count. ${effect}`}</p>
+      ${shown?.isComplete === false &&
+        html`<p>The queue has not read all its jobs yet. Further matches are left out.</p>`}
       ${unsure && html`<${Choice} name="includeMissingErrors">${unsure}<//>`}
       ${isRetry && state === "dead" && html`<${SkipReportedChoice} />`}
       ${!isRetry && hasSteps && MAY_WAIT.includes(state) && html`<${ForceChoice} />`}
