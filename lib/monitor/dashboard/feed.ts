@@ -6,9 +6,10 @@
 import { unlessAborted } from "../../base/async/abort.ts";
 import { sleep } from "../../base/time/clock.ts";
 import { RequestHash } from "../../gateways/http/routes/identities.ts";
-import type { Json } from "../../gateways/http/message.ts";
+import type { Json, JsonFields } from "../../gateways/http/message.ts";
 import { type Changes, ChangeTracker } from "./changes.ts";
 import { Observer, type ObserverOptions, type Point } from "./observer.ts";
+import { findingsFor, type MayInspect } from "./queue_findings.ts";
 import { dashboardStateOf, type Observation } from "./state.ts";
 
 /** The minimum interval between updates. */
@@ -43,12 +44,14 @@ export interface FeedOptions extends ObserverOptions {
   readonly operations: boolean;
 }
 
+type Update = JsonFields & { readonly set: JsonFields };
+
 export class Feed {
   private changeTracker = new ChangeTracker();
   private currentState = new Map<string, Json>();
   private readonly points: Point[] = [];
   /** The newest updates with their event ids. */
-  private readonly events: { readonly id: number; readonly text: string }[] = [];
+  private readonly events: { readonly id: number; readonly data: Update }[] = [];
   private lastId = 0;
   private lastEventMs = -Infinity;
   /** The wall time from which the state is. */
@@ -64,9 +67,13 @@ export class Feed {
   /**
    * Yields the events for one page until it disconnects. The stream starts with the changes after
    * `lastId` if they are still kept, and otherwise with a snapshot. A page that falls behind
-   * receives another snapshot.
+   * receives another snapshot. `may` tells which topics the page's user may inspect.
    */
-  async *watch(lastId: number | null, signal: AbortSignal): AsyncGenerator<string, void, void> {
+  async *watch(
+    lastId: number | null,
+    signal: AbortSignal,
+    may: MayInspect,
+  ): AsyncGenerator<string, void, void> {
     this.watchers += 1;
     if (!this.running) void this.run();
     try {
@@ -74,8 +81,13 @@ export class Feed {
         const newest = this.currentState.size > 0 ? this.lastId : null;
         const missed = this.events.filter(({ id }) => id > (deliveredId ?? Infinity));
         const canResume = missed.length > 0 && missed[0].id === deliveredId! + 1;
-        if (canResume) yield missed.map(({ text }) => text).join("");
-        else if (deliveredId !== this.lastId && this.currentState.size > 0) yield this.snapshot();
+        if (canResume) {
+          yield missed.map(({ id, data }) =>
+            event("changes", id, { ...data, set: entriesFor(data.set, may) })
+          ).join("");
+        } else if (deliveredId !== this.lastId && this.currentState.size > 0) {
+          yield this.snapshot(may);
+        }
         deliveredId = newest;
         // More events may have arrived, or the page may have disconnected, while it consumed the
         // last event.
@@ -88,9 +100,9 @@ export class Feed {
     }
   }
 
-  private snapshot(): string {
+  private snapshot(may: MayInspect): string {
     const { points, observedMs, options: { name: by, clock } } = this;
-    const entries = Object.fromEntries(this.currentState);
+    const entries = entriesFor(Object.fromEntries(this.currentState), may);
     const nowMs = clock.wallMs();
     return event("snapshot", this.lastId, { by, nowMs, observedMs, entries, points });
   }
@@ -146,12 +158,17 @@ export class Feed {
     this.lastId += 1;
     this.lastEventMs = clock.monotonicMs();
     const nowMs = clock.wallMs();
-    const text = event("changes", this.lastId, { nowMs, observedMs, set, gone, point });
-    this.events.push({ id: this.lastId, text });
+    this.events.push({ id: this.lastId, data: { nowMs, observedMs, set, gone, point } });
     if (this.events.length > MAX_EVENTS) this.events.shift();
     this.nextEvent.resolve();
     this.nextEvent = Promise.withResolvers();
   }
+}
+
+function entriesFor(entries: JsonFields, may: MayInspect): JsonFields {
+  const cluster = entries.cluster as { readonly findings: { level: string }[] } | undefined;
+  if (cluster === undefined) return entries;
+  return { ...entries, cluster: { ...cluster, findings: findingsFor(cluster.findings, may) } };
 }
 
 /** Formats one server-sent event. */

@@ -9,10 +9,11 @@
 
 import type { ClusterStatus } from "../../protocol/mod.ts";
 import { explainCluster } from "../explain/cluster.ts";
-import { brokerState, isOutOfContact, isUserPartition } from "../explain/cluster_state.ts";
+import { brokerState, isOutOfContact } from "../explain/cluster_state.ts";
 import type { Evidence, GroupLag } from "../explain/evidence.ts";
 import { absenceOf } from "../explain/findings/outage.ts";
 import type { Moment, ServerMoment } from "../explain/reports/recent_history.ts";
+import { topicsOf } from "./queue_findings.ts";
 import { healthOfTopics } from "../explain/reports/topic_health.ts";
 
 /** The maximum number of unhealthy topics that a record names. */
@@ -23,7 +24,8 @@ const MAX_GROUPS = 5;
 const MIN_LAG_MS = 10_000;
 
 export function momentOf(evidence: Evidence): Moment {
-  const [{ level, text }] = explainCluster(evidence);
+  const [worst] = explainCluster(evidence);
+  const [{ level, text }, topics] = [worst, topicsOf(worst, evidence)];
   const unhealthyTopics = [...healthOfTopics(evidence)].filter(([, health]) =>
     health.weak + health.stopped > 0
   )
@@ -31,7 +33,7 @@ export function momentOf(evidence: Evidence): Moment {
     .slice(0, MAX_TOPICS)
     .map(([topic, { partitions, weak, stopped }]) => [topic, [partitions, weak, stopped]]);
   return {
-    said: [level, text],
+    said: topics.length === 0 ? [level, text] : [level, text, topics],
     servers: serversOf(evidence),
     topics: Object.fromEntries(unhealthyTopics),
   };
@@ -41,27 +43,21 @@ function serversOf(evidence: Evidence): Record<string, ServerMoment> {
   const { status } = evidence;
   const servers: Record<string, ServerMoment> = {};
   for (const manager of status.managers) {
-    const leaderCount = Number(manager.role === "leader");
-    servers[manager.id] = [isOutOfContact(manager) ? "gone" : "alive", leaderCount, 0];
+    const state = isOutOfContact(manager) ? "gone" : "alive";
+    servers[manager.id] = manager.role === "leader" ? [state, 0, 0, true] : [state, 0, 0];
   }
   const damaged = damagedReplicas(status);
-  const partitionsByLeader = Map.groupBy(
-    status.partitions.filter(isUserPartition),
-    ({ leader }) => leader,
-  );
   for (const broker of status.brokers) {
     const { id, replicaId } = broker;
     const isSlow = brokerState(broker, status, false) === "slow";
     const state = absenceOf(id, evidence) ?? (isSlow ? "slow" : "alive");
     // An unavailable broker counts as leading no partitions, even if the managers' status still
     // names that broker as a leader.
-    const leaderCount = state === "gone" || state === "silent"
-      ? 0
-      : partitionsByLeader.get(replicaId)?.length ?? 0;
+    const leaderCount = state === "gone" || state === "silent" ? 0 : broker.led;
     // A server that is both a manager and a broker has one name for both.
-    const [managerState, managerLeaderCount] = servers[id] ?? ["alive", 0];
+    const [managerState, , , ...leadsManagers] = servers[id] ?? ["alive", 0, 0];
     const worseState = managerState === "alive" ? state : managerState;
-    servers[id] = [worseState, managerLeaderCount + leaderCount, damaged.get(replicaId) ?? 0];
+    servers[id] = [worseState, leaderCount, damaged.get(replicaId) ?? 0, ...leadsManagers];
   }
   return servers;
 }

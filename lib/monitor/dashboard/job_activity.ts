@@ -50,8 +50,15 @@ export class JobActivity {
     const observedMs = nowMs - (this.firstMs ??= nowMs);
     const queues = reported.filter((totals) => !this.isOutdated(totals));
     const increases = new Map<string, readonly [number, number]>();
+    // The chart takes a group that a record omits for idle, unless the record says that it omits some.
+    let unknown = Number(!isComplete) + reported.length - queues.length;
     for (const totals of queues) {
-      const [completed, failed] = this.increaseOf(totals, observedMs);
+      const increase = this.increaseOf(totals, observedMs);
+      if (increase === null) {
+        unknown += Number(totals.completed + totals.failedAttempts > 0);
+        continue;
+      }
+      const [completed, failed] = increase;
       const sum = increases.get(totals.group) ?? [0, 0];
       increases.set(totals.group, [sum[0] + completed, sum[1] + failed]);
     }
@@ -63,9 +70,10 @@ export class JobActivity {
     const recorded = active.filter((entry) =>
       (characters += JSON.stringify(entry).length) <= MAX_CHARACTERS
     );
+    const moreJobs = active.length - recorded.length + unknown;
     return {
       ...(recorded.length > 0 ? { jobs: Object.fromEntries(recorded) } : {}),
-      ...(recorded.length < active.length ? { moreJobs: active.length - recorded.length } : {}),
+      ...(moreJobs > 0 ? { moreJobs } : {}),
     };
   }
 
@@ -84,7 +92,7 @@ export class JobActivity {
     return before !== undefined && hasFallen(totals, before) && !mayBeRecreated(totals, before);
   }
 
-  private increaseOf(totals: JobTotals, observedMs: number): readonly [number, number] {
+  private increaseOf(totals: JobTotals, observedMs: number): readonly [number, number] | null {
     const { completed, failedAttempts, groupAgeMs } = totals;
     const before = this.totals.get(keyOf(totals));
     if (before !== undefined && !hasFallen(totals, before)) {
@@ -93,7 +101,7 @@ export class JobActivity {
     // After a restart, a coordinator responds before it has loaded its groups, so an unseen one may be old.
     const isNew = before !== undefined ||
       groupAgeMs < Math.min(observedMs, MAX_NEW_AGE_MS);
-    return isNew ? [completed, failedAttempts] : [0, 0];
+    return isNew ? [completed, failedAttempts] : null;
   }
 }
 

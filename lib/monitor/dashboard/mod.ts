@@ -23,6 +23,8 @@ import { messageRoute, messagesRoute, searchRoute } from "./messages.ts";
 import type { OperationServices } from "./operation.ts";
 import { operationsRoute } from "./operations.ts";
 import { queueGroupLocator, raftRoute } from "./raft.ts";
+import { HIDDEN_QUEUE } from "./queue_findings.ts";
+import type { Moment } from "../explain/reports/recent_history.ts";
 import { viewRoute } from "./route.ts";
 import { toTrilogError } from "../../base/errors.ts";
 import { type DescribedWork, describeWork, oldestAtMs } from "../../client/jobs/work_groups.ts";
@@ -59,9 +61,10 @@ function eventsRoute(feed: Feed): Route {
     method: "GET",
     effect: READ,
     path: "/dashboard/events",
-    run({ headers, signal }) {
+    run({ headers, signal, may }) {
       const lastId = Number(headers["last-event-id"] ?? NaN);
-      const parts = feed.watch(Number.isSafeInteger(lastId) ? lastId : null, signal());
+      const mayInspect = (topic: string) => may("inspect", topic);
+      const parts = feed.watch(Number.isSafeInteger(lastId) ? lastId : null, signal(), mayInspect);
       const body = "retry: 1000\n\n";
       return Promise.resolve({ status: 200, headers: EVENT_STREAM_HEADERS, body, parts });
     },
@@ -180,7 +183,7 @@ function workRoute({ client, clock }: FeedOptions): Route {
 function historyRoute(
   { managers: serverManagers, clock }: Pick<Client, "managers" | "clock">,
 ): Route {
-  return viewRoute("history", async ({ parameters, managers, remainingMs }) => {
+  return viewRoute("history", async ({ parameters, managers, remainingMs, may }) => {
     const afterMs = parameters.optionalWhole("after") ?? 0;
     const { moments, majorityMs } = await serverManagers.request(
       historyMethod,
@@ -198,7 +201,12 @@ function historyRoute(
         },
       );
     return {
-      moments: moments.map(({ timeMs, seen }) => ({ timeMs, ...JSON.parse(seen) })),
+      moments: moments.map(({ timeMs, seen }) => {
+        const moment = { timeMs, ...JSON.parse(seen) };
+        const [level, , topics = []] = (moment as Moment).said ?? [];
+        const isShown = topics.every((topic) => may("inspect", topic));
+        return isShown ? moment : { ...moment, said: [level, HIDDEN_QUEUE] };
+      }),
       majorityMs,
       acts: actions,
     };

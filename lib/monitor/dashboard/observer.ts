@@ -70,6 +70,7 @@ export class Observer {
   private readonly polls: BackgroundTasks;
   /** Whether any poll has finished since the last call of {@link takeObservation}. */
   private hasUpdate = false;
+  private hasBegun = false;
 
   private status: ClusterStatus | null = null;
   private stale = false;
@@ -108,16 +109,26 @@ export class Observer {
     if (clock.monotonicMs() - this.lastPollMs < POLL_INTERVAL_MS) return;
     this.lastPollMs = clock.monotonicMs();
     this.polls.start(() => this.pollManagers());
-    const { managers, brokers } = this.status ?? { managers: [], brokers: [] };
-    for (const { id, address } of [...managers, ...brokers]) {
+    this.pollServers();
+  }
+
+  private pollServers(): void {
+    for (const { id, address } of this.servers) {
       this.polls.start(() => this.pollServer(id, address), id);
     }
+  }
+
+  private get servers(): { readonly id: string; readonly address: string }[] {
+    return [...this.status?.managers ?? [], ...this.status?.brokers ?? []];
   }
 
   /** Returns the current observation, or null if nothing has changed since the last call. */
   takeObservation(): Observation | null {
     const { status, stale, stuck, rates, groups, work, statusMs: atMs } = this;
     if (status === null || !this.hasUpdate) return null;
+    // Without the servers' metrics, the first diagnosis would be healthy whatever they report.
+    this.hasBegun ||= this.servers.every(({ id }) => this.contacts.has(id));
+    if (!this.hasBegun) return null;
     this.hasUpdate = false;
     const nowMs = this.options.clock.monotonicMs();
     const contacts = new Map(
@@ -148,9 +159,11 @@ export class Observer {
     const callManagers = client.managers.request.bind(client.managers);
     const [status, stale] = await readStatus(callManagers);
     this.trackOutage(stale);
+    const isFirst = this.status === null;
     this.status = status;
     this.stale = stale;
     this.statusMs = clock.wallMs();
+    if (isFirst) this.pollServers();
     this.forgetRemoved(status);
     this.measureRates(status);
     const { groups } = await callManagers(

@@ -32,7 +32,7 @@ class Manager {
    * call.
    */
   open(lastId: number | null = null) {
-    const page = this.feed.watch(lastId, new AbortController().signal);
+    const page = this.feed.watch(lastId, new AbortController().signal, () => true);
     return {
       next: async () => {
         const { value } = await this.clock.settle(page.next());
@@ -118,7 +118,7 @@ Deno.test("a page hears from its server while the managers do not answer, and le
   const clock = new VirtualClock(10_000);
   const client = clientOf(cluster);
   const feed = new Feed({ client, clock, logger: silentLogger, name: "m1", operations: false });
-  const page = feed.watch(null, new AbortController().signal);
+  const page = feed.watch(null, new AbortController().signal, () => true);
   await clock.settle(page.next());
   client.managers.request = () => new Promise(() => {});
   await clock.run(30_000);

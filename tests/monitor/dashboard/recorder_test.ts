@@ -38,7 +38,7 @@ Deno.test("the record of a quiet minute is short, and an event is recorded at on
   status = cluster({ partitions: [partition({ endOffset: 1_510 + 600 })] });
   await clock.run(62_000);
   const [first, minute] = kept;
-  assertEquals(first.servers?.m1, ["alive", 1, 0]);
+  assertEquals(first.servers?.m1, ["alive", 0, 0, true]);
   assertEquals(first.directories?.b2, "/data/b");
   assertEquals(minute, { behind: {}, rate: 10 });
   gone.add("b3:9101");

@@ -13,10 +13,15 @@ import type { CallManagers } from "../collect_evidence.ts";
 
 /**
  * A sample of one server. It holds the state (`alive`, `slow`, or the reason why the server accepts
- * no writes), the number of user partitions that it leads (for a manager, whether it leads the
- * managers), and the number of its replicas that are corrupt or under repair.
+ * no writes), the number of partitions that it leads as the cluster's status counts them, the number
+ * of its replicas that are corrupt or under repair, and whether it leads the managers.
  */
-export type ServerMoment = readonly [state: string, leads: number, repairs: number];
+export type ServerMoment = readonly [
+  state: string,
+  leads: number,
+  repairs: number,
+  leadsManagers?: true,
+];
 
 /**
  * A sample of one topic. It counts all partitions, the partitions that one more failure would stop,
@@ -30,8 +35,8 @@ export type TopicMoment = readonly [partitions: number, weak: number, stopped: n
  * changed since the previous sample, so a minute without changes takes about forty bytes.
  */
 export interface Moment {
-  /** The severity and the text of the most severe statement in the cluster's diagnosis. */
-  readonly said?: readonly [Severity, string];
+  /** The most severe finding. Its text is shown only to the users who may inspect its topics. */
+  readonly said?: readonly [level: Severity, text: string, topics?: readonly string[]];
   readonly servers?: Readonly<Record<string, ServerMoment>>;
   /** The topics that have stopped partitions, or partitions that one more failure would stop. */
   readonly topics?: Readonly<Record<string, TopicMoment>>;
@@ -49,7 +54,7 @@ export interface Moment {
   readonly behind?: Readonly<Record<string, number>>;
   /** The activity of the busiest work groups since the previous measurement, by group. */
   readonly jobs?: Readonly<Record<string, readonly [completed: number, failedAttempts: number]>>;
-  /** The number of active work groups for which `jobs` had no room. */
+  /** The number of work groups that `jobs` omits, for lack of room or of their totals. */
   readonly moreJobs?: number;
   /**
    * For how long the managers committed nothing before this time. Their state machine stores it as a

@@ -4,7 +4,7 @@
 import { html, useState } from "../preact.js";
 import { groupLabel, serverNowMs } from "../store.js";
 import { Badge, Legend, Note, options, Waiting } from "../shared/components.js";
-import { duration, formatCompact, formatInteger, linkTo } from "../shared/formatters.js";
+import { counted, duration, formatCompact, formatInteger, linkTo } from "../shared/formatters.js";
 import { time, zoneAt } from "../shared/times.js";
 import { metricsAt, stateAt, useHistory, useStates } from "./past.js";
 import { describeOperation, GAPS, gapsOf, Timeline } from "./timeline.js";
@@ -135,9 +135,10 @@ function Operations({ actions }) {
     }</ul>`;
 }
 
-function ServerAtTime({ id, moment: [state, leaderCount, repairCount] }) {
+function ServerAtTime({ id, moment: [state, leaderCount, repairCount, leadsManagers] }) {
   const activities = [
-    leaderCount > 0 && `leads ${formatInteger(leaderCount)}`,
+    leadsManagers && "leads the managers",
+    leaderCount > 0 && `leads ${counted(leaderCount, "partition")}`,
     repairCount > 0 && `repairs ${formatInteger(repairCount)}`,
   ];
   return html`<span><a href=${linkTo("servers", id)}>${id}</a> <${Badge} state=${state} />

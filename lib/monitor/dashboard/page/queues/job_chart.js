@@ -19,13 +19,13 @@ const LEFT = 40;
 
 /**
  * Sums intervals into the bars of a range. An interval has `fromMs`, `untilMs`, `completed` and
- * `failed`, and is spread over the bars that it overlaps, in whole jobs. A bar that no interval
- * overlaps has `isKnown` set to false.
+ * `failed`, and is spread over the bars that it overlaps, in whole jobs. A bar `isKnown` only if
+ * the intervals cover all of its time until now.
  */
 export function barsOf(intervals, { lengthMs, stepMs }, nowMs) {
   const startMs = Math.ceil(nowMs / stepMs) * stepMs - lengthMs;
   const bars = Array.from({ length: lengthMs / stepMs }, (_, at) => (
-    { atMs: startMs + at * stepMs, completed: 0, failed: 0, isKnown: false }
+    { atMs: startMs + at * stepMs, completed: 0, failed: 0, coveredMs: 0 }
   ));
   for (const { fromMs, untilMs, completed, failed } of intervals) {
     const indexOf = (atMs) => Math.max(0, (atMs - startMs) / stepMs);
@@ -35,10 +35,12 @@ export function barsOf(intervals, { lengthMs, stepMs }, nowMs) {
       const countUntil = (count, atMs) => Math.round(count * (atMs - fromMs) / (untilMs - fromMs));
       bar.completed += countUntil(completed, endMs) - countUntil(completed, beginMs);
       bar.failed += countUntil(failed, endMs) - countUntil(failed, beginMs);
-      bar.isKnown = true;
+      bar.coveredMs += endMs - beginMs;
     }
   }
-  return bars;
+  return bars.map(({ coveredMs, ...bar }) => (
+    { ...bar, isKnown: coveredMs >= Math.min(stepMs, nowMs - bar.atMs) }
+  ));
 }
 
 /**
@@ -57,8 +59,8 @@ export function sampledIntervals(samples) {
 /**
  * Returns a group's intervals from the managers' history records (`moments`), followed by those
  * from the page's samples since the last record. A group that a record omits had no activity,
- * unless the record has `moreJobs`. That field means that some active groups did not fit into the
- * record, so the activity of an omitted group is unknown.
+ * unless the record has `moreJobs`. That field means that some groups did not fit into the
+ * record or were not measured, so the activity of an omitted group is unknown.
  */
 export function recordedIntervals(moments, { group, samples }) {
   const measured = moments.filter(({ behind }) => behind !== undefined);
@@ -69,7 +71,28 @@ export function recordedIntervals(moments, { group, samples }) {
     return [{ fromMs: measured[at].timeMs, untilMs: timeMs, completed, failed }];
   });
   const lastMs = recorded.at(-1)?.untilMs ?? 0;
-  return [...recorded, ...sampledIntervals(samples.filter(({ atMs }) => atMs >= lastMs))];
+  // The record may have counted the jobs of an interval that began before it.
+  const recent = sampledIntervals(samples).filter(({ fromMs, untilMs, completed, failed }) =>
+    fromMs >= lastMs || (untilMs > lastMs && completed + failed === 0)
+  );
+  return [...recorded, ...recent.map((one) => ({ ...one, fromMs: Math.max(one.fromMs, lastMs) }))];
+}
+
+/**
+ * Returns the sum of one field of the bars. It `isExact` if all bars are known, or if it has reached
+ * the queue's total. Otherwise it is a lower bound.
+ */
+export function totalOf(bars, field, samples) {
+  const total = samples.at(-1)[field];
+  const sampled = total - samples.find(({ atMs }) => atMs >= bars[0].atMs)?.[field] || 0;
+  const count = Math.max(sampled, bars.reduce((sum, bar) => sum + bar[field], 0));
+  return { count, isExact: count >= total || bars.every(({ isKnown }) => isKnown) };
+}
+
+/** A lower bound of 0 says nothing, and must not look like an idle queue. */
+export function totalText({ count, isExact }, noun) {
+  if (isExact) return counted(count, noun);
+  return count > 0 ? `at least ${counted(count, noun)}` : `an unknown number of ${noun}s`;
 }
 
 /**
@@ -92,27 +115,21 @@ export function JobChart({ queue }) {
     ? sampledIntervals(queue.samples)
     : recordedIntervals(moments, queue);
   const bars = barsOf(intervals, range, queue.atMs);
-  const known = bars.filter(({ isKnown }) => isKnown);
-  const [completed, failed] = ["completed", "failed"].map((field) =>
-    known.length === 0 ? null : known.reduce((sum, bar) => sum + bar[field], 0)
-  );
+  const completed = totalText(totalOf(bars, "completed", queue.samples), "completed job");
+  const failed = totalText(totalOf(bars, "failed", queue.samples), "failed attempt");
   const choose = (key) => {
     localStorage.setItem("chart", key);
     setName(key);
   };
-  const summary = `${counted(completed, "completed job")} and ${counted(failed, "failed attempt")}`;
+  const summary = `${completed} and ${failed}`;
   return html`
     <figure class="job-chart">
       <figcaption class="row small">
-        <span><i class="dot completed"></i> <strong>${formatInteger(
-          completed,
-        )}</strong> completed</span>
-        <span><i class="dot failed"></i> <strong>${formatInteger(
-          failed,
-        )}</strong> failed ${failed === 1 ? "attempt" : "attempts"}</span>
+        <span><i class="dot completed"></i> ${completed}</span>
+        <span><i class="dot failed"></i> ${failed}</span>
         <span class="soft">${`One bar per ${range.step}, in ${
           zoneAt(queue.atMs)
-        }`}${known.length < bars.length - 1 && ". Shaded times have no record"}</span>
+        }`}${bars.some(({ isKnown }) => !isKnown) && ". Shaded times have no full record"}</span>
         <span class="push segments" role="group" aria-label="Range of the chart">${Object.entries(
           RANGES,
         ).map(([key, one]) =>
@@ -150,6 +167,8 @@ function Bars({ bars, range, label }) {
       <g key=${atMs}>
         <title>${time(atMs)}: ${isKnown
           ? `${done} completed, ${failures} failed`
+          : completed + failed > 0
+          ? `at least ${done} completed, ${failures} failed`
           : "not recorded"}</title>
         <rect class=${isKnown ? "slot" : "slot unrecorded"} ...${place} y=${TOP} height=${HEIGHT} />
         <rect class="completed" ...${place} y=${bottom - lower - upper} height=${upper} />
