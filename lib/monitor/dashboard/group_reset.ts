@@ -65,8 +65,9 @@ function consumerReset(context: OperationContext, { group, topic, to, targets }:
   const { client, managers, remainingMs } = context;
   const name = displayGroupName(group);
   const preview = async () => {
+    requireConsume(context, group, [topic]);
     const description = await managers.request(describeGroupMethod, { group }, remainingMs());
-    requireConsume(context, group, [topic, ...description.group.topics]);
+    requireConsume(context, group, description.group.topics);
     const count = description.members.length;
     if (count > 0) {
       throw refusal("group_has_members", { action: "reset_group", subject: name, count });
@@ -134,8 +135,9 @@ function partitionsOf({ client, principal, from }: OperationContext) {
 }
 
 function requireConsume({ may }: OperationContext, group: string, topics: readonly string[]): void {
-  if (topics.every((topic) => may("consume", topic))) return;
-  const reason = "that needs the consume permission for all its topics";
+  const missing = topics.find((topic) => !may("consume", topic));
+  if (missing === undefined) return;
+  const reason = `the user lacks the consume permission for ${missing}`;
   throw new TrilogError(
     "not_authorized",
     `Cannot reset group ${displayGroupName(group)}: ${reason}`,

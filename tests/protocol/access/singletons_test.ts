@@ -90,6 +90,7 @@ Deno.test("a header cancels nothing, and no sender can seal its own batch", () =
     await send(takeIdMethod, { ...unique, batch: batchWith(0), singleton: "skip" });
     await client.enqueue("orders", 3, { headers: FORGED });
     await sleep(client.clock, 3_000);
-    const { ready, cancelled } = await jobs.counts();
-    assertEquals([ready, cancelled], [3, 0]);
+    // The header only makes its own job wait.
+    const { ready, delayed, cancelled } = await jobs.counts();
+    assertEquals([ready, delayed, cancelled], [1, 2, 0]);
   }));
