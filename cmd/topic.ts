@@ -54,8 +54,9 @@ const alter = managersCommand({
   name: "alter",
   summary: "add partitions to a topic, or change its retention and other settings",
   details: "Adding partitions changes which partition each key and each job id is sent to.\n" +
-    "Without --accept-loss, it is refused while the topic remembers job ids, and while\n" +
-    "a queue, an event or an ordered group has unfinished jobs in it.",
+    "Without --accept-loss, it is refused for a compacted topic, while the topic\n" +
+    "remembers job ids, and while a queue, an event or an ordered group has unfinished\n" +
+    "jobs in it.",
   examples: [
     "trilog topic alter logs --partitions 6",
     "trilog topic alter logs --retention-time 2d --retention-bytes 0",

@@ -8,6 +8,7 @@ import type { Wording } from "../base/text/phrases.ts";
 
 const APPLICATION_WORDING: Wording = {
   flag_of_option: () => "",
+  accept_loss: () => "pass { acceptLoss: true }",
   lift_retention: ({ topic }) => `call client.alterTopic("${topic}", { retentionMs: 0 })`,
   raise_message_limit: ({ topic }) => `client.alterTopic("${topic}", { maxMessageBytes })`,
   drop_dead_jobs: ({ group }) => `client.jobs("${group}").cancel({ state: "dead" })`,

@@ -309,7 +309,12 @@ export type {
   ProcessOptions,
   StopProcessingOptions,
 } from "./workers/job_processor.ts";
-export type { AlterTopicOptions, CreateTopicOptions, TopicDetails } from "./topic_admin.ts";
+export type {
+  AlterTopicOptions,
+  CreateTopicOptions,
+  DeleteTopicOptions,
+  TopicDetails,
+} from "./topic_admin.ts";
 export type {
   LeftOutJobs,
   LeftOutReason,

@@ -13,10 +13,12 @@ import {
 } from "../protocol/mod.ts";
 
 /** A null setting keeps its value, and an option with a null value is removed. */
-export type TopicChange = Omit<
-  RequestOf<typeof alterTopicMethod> & RequestOf<typeof configureTopicMethod>,
-  "requestId" | "ifChecksum"
->;
+export type TopicChange =
+  & Omit<
+    RequestOf<typeof alterTopicMethod> & RequestOf<typeof configureTopicMethod>,
+    "requestId" | "ifChecksum" | "movesIds" | "protectsJobs"
+  >
+  & { readonly acceptLoss: boolean };
 
 /**
  * Alters a topic. Only new partitions together with options need two requests. If the second one
@@ -25,10 +27,10 @@ export type TopicChange = Omit<
 export async function changeTopic(
   send: <Request>(method: Method<Request, unknown>, request: Request) => Promise<unknown>,
   newRequestId: () => string,
-  { partitions, options, ...settings }: TopicChange,
+  { partitions, options, acceptLoss, ...settings }: TopicChange,
 ): Promise<void> {
-  const alter = () =>
-    send(alterTopicMethod, { requestId: newRequestId(), ...settings, partitions });
+  const growth = { partitions, movesIds: partitions !== null, protectsJobs: !acceptLoss };
+  const alter = () => send(alterTopicMethod, { requestId: newRequestId(), ...settings, ...growth });
   const configure = (fields: typeof settings) =>
     send(configureTopicMethod, { requestId: newRequestId(), ...fields, options, ifChecksum: null });
   if (options.length === 0) return void await alter();

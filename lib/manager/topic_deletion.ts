@@ -58,9 +58,9 @@ export class TopicDeletionGuard {
   /**
    * Throws if letters are still unsent after a short wait. A coordinator that stays silent is
    * skipped only if it is lost, or if the topic is on a full disk, whose space it may need. Such
-   * a topic does not wait for stalled letters either.
+   * a topic does not wait for stalled letters either. Returns whether no coordinator was skipped.
    */
-  async awaitDeadLetters(deletion: TopicDeletion): Promise<void> {
+  async awaitDeadLetters(deletion: TopicDeletion): Promise<boolean> {
     const { topic, timeoutMs, isLost } = deletion;
     // A second inquiry could use up the caller's time, and could contradict the first.
     let inquiry: Promise<boolean> | undefined;
@@ -91,9 +91,10 @@ export class TopicDeletionGuard {
       const fields = { topic, group, count, reason };
       this.logger.warn("Deleting a topic with dead jobs that have no dead letter", fields);
     }
-    if (skipped.length === 0) return;
+    if (skipped.length === 0) return true;
     const fields = { topic, reason: skipped[0].reason };
     this.logger.warn("Deleting a topic although some of its dead letters may be unsent", fields);
+    return false;
   }
 
   private async flush(

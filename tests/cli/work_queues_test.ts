@@ -113,7 +113,7 @@ Deno.test("a queue whose topic was deleted with its history gets an empty histor
       },
     ];
     for (const start of starts) {
-      for (const topic of all) await client.deleteTopic(topic);
+      for (const topic of all) await client.deleteTopic(topic, { acceptLoss: true });
       await client.createTopic("mail");
       await start();
       assertEquals((await client.listTopics()).map(({ name }) => name), all);

@@ -124,7 +124,7 @@ Deno.test("the group of a queue can be deleted only after its topic", () =>
     await client.queue("mail").add(1);
     const deleteGroup = () => deleteGroupAlone(client, "mail", () => {});
     await failure(deleteGroup(), "invalid_argument", "`trilog job delete-queue mail`");
-    await client.deleteTopic("mail");
+    await client.deleteTopic("mail", { acceptLoss: true });
     assert(await deleteGroup());
   }));
 

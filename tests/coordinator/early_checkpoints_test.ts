@@ -134,7 +134,7 @@ for (const kind of ["clean", "kill"] as const) {
     const { client, cluster, cluster: { deployment } } = world;
     const wait = (ms: number) => cluster.settle(sleep(client.clock, ms), 2 * ms);
     await world.createTopic("orders");
-    await world.settle(client.deleteTopic("orders"));
+    await world.settle(client.deleteTopic("orders", { acceptLoss: true }));
     for (let at = 0; at < 30; at += 1) await world.createTopic(`t${at}`.padEnd(200, "x"));
     await wait(1_000);
     if (kind === "clean") await world.settle(deployment.currentManagers[0].stopGracefully());

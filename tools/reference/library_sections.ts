@@ -32,7 +32,7 @@ export const LIBRARIES: readonly Library[] = [
       "Searching for jobs":
         "JobSearchFilter JobSearchOptions JobSearchPage JobHistory FoundJob FoundJobState " +
         "FoundInput JobSearchOmission JobSearchOmissionKind",
-      "Topics": "CreateTopicOptions AlterTopicOptions TopicDetails",
+      "Topics": "CreateTopicOptions AlterTopicOptions DeleteTopicOptions TopicDetails",
       "Adding jobs": "EnqueueOptions DeadlineOptions Enqueued Schedules ScheduleOptions " +
         "IntervalOptions Schedule ScheduleRun",
       "Enqueueing in a database transaction": "Relay RelayOptions OutboxQuery OutboxDialect " +

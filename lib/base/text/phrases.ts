@@ -38,6 +38,8 @@ export const PHRASE_FIELDS = {
   add_member_again: [],
   /** A flag in parentheses, after a text that has already named the option. */
   flag_of_option: [],
+  /** `add --accept-loss` */
+  accept_loss: [],
   /** `run trilog topic alter TOPIC --retention-time 0` */
   lift_retention: ["topic"],
   /** `trilog topic alter TOPIC --max-message-bytes SIZE` */

@@ -111,7 +111,11 @@ function runBenchmark(
     try {
       return await unlessAborted(run(client, name), signal) ?? exitStatus.interrupted;
     } finally {
-      await callManager(deleteTopicMethod, { requestId: client.newRequestId(), name });
+      await callManager(deleteTopicMethod, {
+        requestId: client.newRequestId(),
+        name,
+        protectsJobs: false,
+      });
     }
   }, { signal });
 }

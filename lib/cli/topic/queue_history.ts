@@ -34,7 +34,11 @@ export async function deleteHistory(
   const deleted: string[] = [];
   for (const name of topics ?? []) {
     try {
-      await callManager(deleteTopicMethod, { requestId: newRequestId(), name });
+      await callManager(deleteTopicMethod, {
+        requestId: newRequestId(),
+        name,
+        protectsJobs: false,
+      });
       deleted.push(name);
     } catch (thrown) {
       const { code, message } = toTrilogError(thrown);

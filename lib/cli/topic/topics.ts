@@ -27,13 +27,11 @@ import {
 } from "../../protocol/mod.ts";
 import { Client } from "../../client/client.ts";
 import { optionsOfNewTopic, retentionOfNewTopic } from "../../client/topic_admin.ts";
-import { changeTopic, type TopicChange } from "../../client/topic_changes.ts";
+import { changeTopic } from "../../client/topic_changes.ts";
 import type { Invocation, RequiredArgs } from "../../terminal/command.ts";
 import type { QueueFlags } from "../../terminal/common_flags.ts";
 import type { FlagValues } from "../../terminal/flags.ts";
 import { right, tableLines } from "../../terminal/table.ts";
-import { changeWithoutHold, mayLiftHold } from "./lifted_hold.ts";
-import { refuseMovedJobs } from "./moved_jobs.ts";
 import { undeleteAdvice } from "../../client/queues/queue_setup.ts";
 import { printError, printResult, printResults } from "../../terminal/terminal.ts";
 import {
@@ -56,7 +54,7 @@ import { withClient } from "../shared/queue_client.ts";
 import { missingTopicReason } from "../../client/connection/missing_topics.ts";
 import { deleteHistory, historyOfQueue } from "./queue_history.ts";
 import { listed } from "../../base/text/listed.ts";
-import { countUnfinishedJobs, jobCountText, QUEUE_COUNT_TIMEOUT_MS } from "./unfinished_jobs.ts";
+import { countUnfinishedJobs, jobCountText } from "./unfinished_jobs.ts";
 
 const autoCreate = {
   type: "choice",
@@ -171,11 +169,12 @@ export const alterFlags = {
     type: "integer",
     min: 1,
     max: limits.topicPartitions,
-    help: "new number of partitions, which can only be increased; the topic must not be compacted",
+    help: "new number of partitions, which can only be increased",
   },
   acceptLoss: {
     type: "boolean",
-    help: "add partitions even if job ids may then be accepted again, or ordered jobs be overtaken",
+    help: "add partitions even if job ids may then be accepted again, ordered jobs be overtaken, " +
+      "or the keys of a compacted topic keep their old values",
   },
   retentionBytes: {
     type: "size",
@@ -203,7 +202,7 @@ export const alterFlags = {
 
 export async function alterTopic(
   { flags, args: { name }, ...output }: Invocation<
-    FlagValues<typeof alterFlags> & QueueFlags,
+    FlagValues<typeof alterFlags>,
     RequiredArgs<"name">
   >,
   callManager: ManagerCall,
@@ -229,39 +228,14 @@ export async function alterTopic(
       `Cannot alter topic ${name}: give at least one setting to change; see --help`,
     );
   }
-  const grows = partitions !== null &&
-    partitions > (await readTopic(callManager, "alter", name)).partitions.length;
-  const liftsHold = grows && await prepareGrowth(flags, name, await readOptions(callManager, name));
-  const change = { name, partitions, retentionBytes, retentionMs, options };
-  const send = (one: TopicChange) => changeTopic(callManager, newRequestId, one);
-  await (liftsHold ? changeWithoutHold(change, send) : send(change));
+  const { acceptLoss } = flags;
+  const change = { name, partitions, retentionBytes, retentionMs, options, acceptLoss };
+  await changeTopic(callManager, newRequestId, change);
   const topic = await readTopic(callManager, "alter", name);
   const size = counted(topic.partitions.length, "partition");
   const stored = await readOptions(callManager, name);
   const summary = `topic ${name} now has ${size}, ${retentionText(topic.settings, stored)}`;
   await printResult(output, topicObject(topic), [summary, ...limitLines(stored)]);
-}
-
-/** Throws if new partitions would do harm. Returns whether the topic's hold of ids is to be lifted. */
-async function prepareGrowth(
-  flags: FlagValues<typeof alterFlags> & QueueFlags,
-  name: string,
-  options: readonly TopicOption[],
-): Promise<boolean> {
-  refuseMovedKeys(name, options);
-  if (flags.acceptLoss) return holdsIds(options);
-  return await withClient(flags, async (client) => {
-    await refuseMovedJobs(client, name);
-    return holdsIds(options) && await mayLiftHold(client, name);
-  });
-}
-
-/** A key that moves to a new partition would keep its old value in the old one, even if deleted. */
-function refuseMovedKeys(name: string, options: readonly TopicOption[]): void {
-  if (compactionOf(options) === null) return;
-  const reason = "it is compacted, so keys that move to a new partition would keep their old " +
-    "values for ever. Copy its messages to a new topic with more partitions";
-  throw new TrilogError("invalid_argument", `Cannot add partitions to topic ${name}: ${reason}`);
 }
 
 const HINT_TIMEOUT_MS = 1_000;
@@ -277,22 +251,24 @@ export async function deleteTopic(
   >,
   callManager: ManagerCall,
 ): Promise<void> {
-  const mustCount = !flags.acceptLoss && isUntilDone(await readOptions(callManager, name));
+  const { acceptLoss } = flags;
   // This client does not connect first, so only the count's own time limit applies.
   const client = Client.unconnected({ bootstrap: flags.bootstrap, ...clientAccess(flags) });
   const [count, history] = await Promise.all([
-    countUnfinishedJobs(client, [name], mustCount ? QUEUE_COUNT_TIMEOUT_MS : undefined),
+    acceptLoss ? countUnfinishedJobs(client, [name]) : null,
     historyOfQueue(client, name),
   ]).finally(() => client.close());
-  if ("failure" in count ? mustCount : count.unfinished > 0 && !flags.acceptLoss) {
-    const reason = `that would destroy ${jobCountText(count)}. To accept that, add --accept-loss`;
-    throw new TrilogError("invalid_argument", `Cannot delete topic ${name}: ${reason}`);
-  }
-  await callManager(deleteTopicMethod, { requestId: newRequestId(), name });
+  await callManager(deleteTopicMethod, {
+    requestId: newRequestId(),
+    name,
+    protectsJobs: !acceptLoss,
+  });
   await printResult(output, { topic: name }, `deleted topic ${name}`);
   const warn = (warning: string) =>
     printError(output.terminal, output.json ? JSON.stringify({ warning }) : `warning: ${warning}`);
-  if ("failure" in count || count.unfinished > 0) warn(`this destroyed ${jobCountText(count)}`);
+  if (count !== null && ("failure" in count || count.unfinished > 0)) {
+    warn(`this destroyed ${jobCountText(count)}`);
+  }
   const deleted = await deleteHistory(callManager, name, history, warn);
   if (output.json) return;
   if (deleted.length > 0) {

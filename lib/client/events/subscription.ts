@@ -69,7 +69,7 @@ export class Subscription<
     setup.reset();
     const topics = ownHistoryTopics(name, history);
     for (const [at, topic] of topics.entries()) {
-      await client.deleteTopic(topic).catch((cause) => {
+      await client.deleteTopic(topic, { acceptLoss: true }).catch((cause) => {
         // A repeated call would find no group, and so no history.
         const advice = `Delete ${topics.slice(at).join(" and ")} with trilog topic delete`;
         const failure = sentenceOf(toTrilogError(cause));

@@ -5,6 +5,7 @@ import type { EnqueueAccess } from "../jobs/enqueue.ts";
 import type { Enqueued, EnqueueOptions } from "../jobs/enqueue_options.ts";
 import type { ConfigurationAccess } from "../jobs/group_configuration.ts";
 import type { JobGroup } from "../jobs/job_group.ts";
+import type { DeleteTopicOptions } from "../topic_admin.ts";
 import type { WorkAccess } from "../workers/work_options.ts";
 
 export type QueueAccess = WorkAccess & EnqueueAccess & ConfigurationAccess & {
@@ -15,5 +16,5 @@ export type QueueAccess = WorkAccess & EnqueueAccess & ConfigurationAccess & {
     deadline?: Deadline,
   ): Promise<Enqueued>;
   jobs(group: string): JobGroup;
-  deleteTopic(name: string): Promise<boolean>;
+  deleteTopic(name: string, options: DeleteTopicOptions): Promise<boolean>;
 };

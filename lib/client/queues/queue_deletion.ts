@@ -34,14 +34,14 @@ export async function deleteQueue(
   else await requireQueueTopic(client, name, isDeclared);
   // If the topic remained without its group, the finished jobs could run again.
   const admin = new TopicAdmin(client);
-  const deleteTopic = () => admin.delete(name);
+  const deleteTopic = (topic = name) => admin.delete(topic, { acceptLoss: true });
   // If the topic's deletion is going to be refused, the jobs must stay as they are.
   const hadTopic = group !== null && await mayAdminister(client, name)
     ? await cancelAndDelete(client, group, warn, deleteTopic)
     : await deleteTopic();
   const history = group?.settings.history;
   try {
-    for (const topic of ownHistoryTopics(name, history)) await admin.delete(topic);
+    for (const topic of ownHistoryTopics(name, history)) await deleteTopic(topic);
     // The group comes last, because a repeated call finds the history's topics in its settings.
     return await deleteWork(client, name) || hadTopic;
   } catch (thrown) {

@@ -58,7 +58,8 @@ export const addAssignedPartitions = change({
       added,
       assignments,
     );
-    alterTopic.apply(state, { name, partitions, retentionBytes: null, retentionMs: null }, context);
+    const growth = { name, partitions, retentionBytes: null, retentionMs: null, movesIds: false };
+    alterTopic.apply(state, growth, context);
     placeNewPartitions(state, name, placements);
   },
 });

@@ -45,10 +45,12 @@ export function addTopic(
   setOptions(state, name, [...retainedOptions, ...options]);
 }
 
+const SAME_PARTITIONS = { partitions: null, movesIds: false };
+
 export const configureTopic = change({
   name: "topics.configure",
   since: TOPIC_OPTIONS_LEVEL,
-  audit: (fields, state) => alterTopic.audit?.({ ...fields, partitions: null }, state) ?? null,
+  audit: (fields, state) => alterTopic.audit?.({ ...fields, ...SAME_PARTITIONS }, state) ?? null,
   fields: configureTopicMethod.fields,
   apply(state, { options, ifChecksum, ...fields }, context) {
     const { name } = fields;
@@ -62,7 +64,7 @@ export const configureTopic = change({
     const unchanged = current.filter((option) => !changed.has(option.name));
     const updated = options.flatMap(({ name, value }) => value === null ? [] : [{ name, value }]);
     refuseTooMany({ action: "alter_topic", subject: name }, [...unchanged, ...updated]);
-    alterTopic.apply(state, { ...fields, partitions: null }, context);
+    alterTopic.apply(state, { ...fields, ...SAME_PARTITIONS }, context);
     setOptions(state, name, [...unchanged, ...updated]);
   },
 });

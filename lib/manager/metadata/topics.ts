@@ -3,12 +3,12 @@
  * are placed on brokers while the command is applied.
  */
 
-import type { Decoded } from "../../base/encoding/codec.ts";
+import * as t from "../../base/encoding/codec.ts";
 import { levelOf } from "../../base/levels.ts";
 import { WORKFLOWS_LEVEL } from "../../base/stored_levels.ts";
 import { isValidName, limits } from "../../base/limits.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
-import { alterTopicMethod, createTopicMethod, deleteTopicMethod } from "../../protocol/metadata.ts";
+import { createTopicMethod, deleteTopicMethod, topicAlteration } from "../../protocol/metadata.ts";
 import { votersOf } from "../../protocol/cluster/voters.ts";
 import { holdsIds } from "../../protocol/topics/topic_options.ts";
 import { change } from "./command.ts";
@@ -50,7 +50,7 @@ export const createTopic = change({
 /** Creates a topic without options, whose partitions begin at offset 0. */
 export function insertTopic(
   state: MetadataState,
-  fields: Decoded<typeof createTopicMethod.fields>,
+  fields: t.Decoded<typeof createTopicMethod.fields>,
   { timeMs }: ApplyContext,
 ): void {
   const action: Action = { action: "create_topic", subject: fields.name };
@@ -77,7 +77,7 @@ export function insertTopic(
 export const alterTopic = change({
   name: "topics.alter",
   audit: ({ name }) => `alter topic ${name}`,
-  fields: alterTopicMethod.fields,
+  fields: t.record(topicAlteration),
   apply(state, fields, context) {
     const topic = existingTopic(state, "alter_topic", fields.name);
     const action: Action = { action: "alter_topic", subject: topic.name };
@@ -90,7 +90,9 @@ export const alterTopic = change({
     refuseTooManyPartitions(action, state, newCount - currentCount, limits.partitions);
     if (newCount > currentCount) {
       refuseTooFewBrokers(action, state);
-      if (levelOf(context) >= WORKFLOWS_LEVEL) refuseMovingHeldIds(state, topic.name);
+      if (levelOf(context) >= WORKFLOWS_LEVEL && !fields.movesIds) {
+        refuseMovingHeldIds(state, topic.name);
+      }
     }
     const settings = {
       retentionBytes: fields.retentionBytes ?? topic.settings.retentionBytes,
@@ -116,7 +118,7 @@ function refuseMovingHeldIds(state: MetadataState, name: string): void {
 export const deleteTopic = change({
   name: "topics.delete",
   audit: ({ name }) => `delete topic ${name}`,
-  fields: deleteTopicMethod.fields,
+  fields: t.record({ name: t.text }),
   conclusive: deleteTopicMethod.conclusive,
   apply(state, fields, { timeMs }) {
     const topic = existingTopic(state, "delete_topic", fields.name);

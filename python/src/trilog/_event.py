@@ -15,7 +15,7 @@ from ._queue import (
     AsyncManagedQueue,
     BaseQueue,
     ManagedQueue,
-    ensure_deleted,
+    delete_topic,
     log_warnings,
     own_history_topics,
 )
@@ -254,7 +254,7 @@ def _delete_parts(subscription: Definition, event: EventDefinition) -> Operation
     subscription.is_created = False
     for at, topic in enumerate(history):
         try:
-            yield from ensure_deleted(change("DELETE", "/topics", {"name": topic}))
+            yield from delete_topic(topic)
         except TrilogError as error:
             # A repeated call would find no group, and so no history.
             advice = f"Delete {' and '.join(history[at:])} with trilog topic delete"

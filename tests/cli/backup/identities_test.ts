@@ -18,7 +18,7 @@ const add = async (world: World, queue: string, options = {}) =>
 /** The queue has unfinished jobs, so it must stop holding their ids first. */
 async function addPartition(client): Promise<void> {
   await client.alterTopic("mail", { holdIds: false });
-  await client.alterTopic("mail", { partitions: 2 });
+  await client.alterTopic("mail", { partitions: 2, acceptLoss: true });
   await client.refresh();
 }
 

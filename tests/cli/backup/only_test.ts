@@ -25,7 +25,9 @@ Deno.test("a deleted queue returns paused, with its jobs, ids, schedules and his
     await world.cluster.run(2_000);
     const file = await world.backUp();
     const lost = await world.settle(mail.add("lost"));
-    await world.settle(deletesGroup ? mail.delete() : client.deleteTopic("mail"));
+    await world.settle(
+      deletesGroup ? mail.delete() : client.deleteTopic("mail", { acceptLoss: true }),
+    );
 
     await world.interruptRestore(file, protocol.setScheduleMethod.name, MAIL);
     const ran = [];
@@ -63,7 +65,7 @@ Deno.test("the topics of an interrupted restore are named, and can be deleted wi
     /keeps mail, mail.history and mail.history.logs closed/,
   );
   for (const topic of ["mail", "mail.history", "mail.history.logs"]) {
-    await world.settle(client.deleteTopic(topic));
+    await world.settle(client.deleteTopic(topic, { acceptLoss: true }));
   }
   assertEquals(await world.settle(closedTopicsWarning(client)), null);
   await world.restore(earlier, MAIL);
@@ -163,7 +165,9 @@ Deno.test("a group that also reads another topic keeps running, and keeps its pr
   const group = client.jobs("senders");
   await world.settle(group.configure({ topics: ["mail", "texts"] }));
   const file = await world.backUp();
-  await world.settle(group.cancel({ state: "ready" }).then(() => client.deleteTopic("mail")));
+  await world.settle(
+    group.cancel({ state: "ready" }).then(() => client.deleteTopic("mail", { acceptLoss: true })),
+  );
   assertMatch((await world.restore(file, MAIL)).join(), /senders is not paused/);
   assertEquals(
     (await world.settle(client.work(["mail", "texts"], { group: "senders" }).next())).topic,
@@ -178,7 +182,7 @@ Deno.test("the refusal for a recreated queue counts the jobs that its deletion w
   const mail = client.queue("mail");
   await world.settle(mail.add("old"));
   const file = await world.backUp();
-  await world.settle(client.deleteTopic("mail"));
+  await world.settle(client.deleteTopic("mail", { acceptLoss: true }));
   const missing = await world.settle(client.topic("mail").catch(({ message }) => message));
   assertMatch(
     missing,

@@ -34,7 +34,7 @@ const REMOVALS: Record<string, (world: World) => Promise<unknown>> = {
   "deleting the group": ({ client }) => client.jobs("g").delete(),
   "resetting the group": async ({ client }) =>
     resetWorkTo(client, await describeWork(client, "g"), "jobs", { kind: "latest" }, null),
-  "deleting the topic": ({ client }) => client.deleteTopic("jobs"),
+  "deleting the topic": ({ client }) => client.deleteTopic("jobs", { acceptLoss: true }),
 };
 
 Deno.test("dead letters: deletions and resets wait for the letters in transit", async (test) => {
@@ -60,13 +60,13 @@ Deno.test("dead letters: a deletion fails while the letters cannot be written, u
     );
   }
   assert(await world.settle(resolveDead(world.client, "g", "drop")) > 0);
-  assert(await world.settle(world.client.deleteTopic("jobs")));
+  assert(await world.settle(world.client.deleteTopic("jobs", { acceptLoss: true })));
 });
 
 Deno.test("dead letters: a deleted dead-letter topic does not prevent a deletion", async () => {
   const world = await start();
   await rejectAll(world);
-  await world.settle(world.client.deleteTopic("dead"));
+  await world.settle(world.client.deleteTopic("dead", { acceptLoss: true }));
   assert(await world.settle(world.client.jobs("g").delete()));
 });
 

@@ -24,7 +24,7 @@ for (const [frozen, forMs] of [["coordinator", 10_000], ["majority", 7_000]] as 
     const others = world.cluster.deployment.brokers.filter((other) => other !== broker);
     const brokers = frozen === "majority" ? [broker, others[0]] : [broker];
     for (const { process } of brokers) process.pause();
-    const deletion = world.client.deleteTopic("jobs");
+    const deletion = world.client.deleteTopic("jobs", { acceptLoss: true });
     await world.cluster.run(forMs);
     for (const { process } of brokers) process.resume();
     await world.settle(deletion);
@@ -42,21 +42,27 @@ Deno.test("deletions: coordinators without a majority are skipped only on a full
   for (const broker of stopped) broker.stop("kill");
   await rejectsWith(
     "unavailable",
-    () => world.settle(client.deleteTopic("jobs")),
+    () => world.settle(client.deleteTopic("jobs", { acceptLoss: true })),
     "trilog explain",
   );
   const [{ disk }] = cluster.deployment.brokers;
   disk.fill(0);
   await cluster.run(6_000);
   const startMs = client.clock.monotonicMs();
-  for (const name of names) assert(await world.settle(client.deleteTopic(name)));
+  for (const name of names) {
+    assert(await world.settle(client.deleteTopic(name, { acceptLoss: true })));
+  }
   assertLess(client.clock.monotonicMs() - startMs, 5_000);
 
   disk.setCapacity(null);
   for (const broker of stopped) broker.start();
   using _ = blockLetters();
   await cluster.run(6_000);
-  await rejectsWith("unavailable", () => world.settle(client.deleteTopic("jobs")), "dead jobs");
+  await rejectsWith(
+    "unavailable",
+    () => world.settle(client.deleteTopic("jobs", { acceptLoss: true })),
+    "dead jobs",
+  );
 });
 
 Deno.test("deletions: a topic is deleted after its brokers have restarted on full disks", async () => {
@@ -67,7 +73,7 @@ Deno.test("deletions: a topic is deleted after its brokers have restarted on ful
     broker.disk.fill(0);
     broker.start();
   }
-  assert(await world.settle(world.client.deleteTopic("jobs")));
+  assert(await world.settle(world.client.deleteTopic("jobs", { acceptLoss: true })));
 });
 
 Deno.test("deletions: a coordinator is skipped once all its disks have been replaced", async () => {
@@ -81,7 +87,7 @@ Deno.test("deletions: a coordinator is skipped once all its disks have been repl
     }
     return world.cluster.run(15_000);
   };
-  const deletion = () => world.settle(world.client.deleteTopic("jobs"));
+  const deletion = () => world.settle(world.client.deleteTopic("jobs", { acceptLoss: true }));
   const [last, ...others] = world.cluster.deployment.brokers;
   await replace(others);
   await rejectsWith("unavailable", deletion, "trilog explain");
@@ -95,7 +101,7 @@ Deno.test("deletions: a disk that is no longer full costs no letter", async () =
   using full = blockLetters("disk_full");
   await world.cluster.run(6_000);
   full.end();
-  await world.settle(world.client.deleteTopic("jobs"));
+  await world.settle(world.client.deleteTopic("jobs", { acceptLoss: true }));
   assertEquals((await world.values("dead")).sort(), ALL.toSorted());
 });
 
@@ -104,7 +110,7 @@ Deno.test("deletions: a topic is deleted while the disk of its dead-letter topic
   await rejectAll(world);
   using _ = blockLetters("disk_full");
   await world.cluster.run(6_000);
-  assert(await world.settle(world.client.deleteTopic("jobs")));
+  assert(await world.settle(world.client.deleteTopic("jobs", { acceptLoss: true })));
 });
 
 Deno.test("deletions: one succeeds as soon as the dead-letter topic accepts the letters", async () => {
@@ -114,9 +120,12 @@ Deno.test("deletions: one succeeds as soon as the dead-letter topic accepts the 
   await world.settle(client.alterTopic("jobs", { maxMessageBytes }));
   await world.settle(client.enqueue("jobs", "x".repeat(1_200_000)));
   await reject(world, 1);
-  await rejectsWith("group_not_empty", () => world.settle(client.deleteTopic("jobs")));
+  await rejectsWith(
+    "group_not_empty",
+    () => world.settle(client.deleteTopic("jobs", { acceptLoss: true })),
+  );
   await world.settle(client.alterTopic("dead", { maxMessageBytes }));
-  assert(await world.settle(client.deleteTopic("jobs")));
+  assert(await world.settle(client.deleteTopic("jobs", { acceptLoss: true })));
   assertEquals((await world.values("dead")).length, 1);
 });
 
@@ -135,9 +144,13 @@ Deno.test("deletions: a group that the caller may not manage does not prevent on
     if (user === "root") world.logIn(user);
   }
   const advice = 'discard the dead jobs with client.jobs("g").cancel(';
-  await rejectsWith("unavailable", () => world.settle(world.client.deleteTopic("jobs")), advice);
+  await rejectsWith(
+    "unavailable",
+    () => world.settle(world.client.deleteTopic("jobs", { acceptLoss: true })),
+    advice,
+  );
   world.logIn("owner");
-  assert(await world.settle(world.client.deleteTopic("jobs")));
+  assert(await world.settle(world.client.deleteTopic("jobs", { acceptLoss: true })));
 });
 
 Deno.test("deletions: an unfinished restore of dead jobs can be removed", async (test) => {
@@ -166,6 +179,6 @@ Deno.test("deletions: an unfinished restore of dead jobs can be removed", async 
   });
   await test.step("by deleting its topic", async () => {
     const world = await interrupted();
-    assert(await world.settle(world.client.deleteTopic("jobs")));
+    assert(await world.settle(world.client.deleteTopic("jobs", { acceptLoss: true })));
   });
 });

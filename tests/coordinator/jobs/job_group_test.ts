@@ -202,7 +202,7 @@ Deno.test("client.jobs: a page of large jobs ends early, and a deleted topic's j
     after = page.next;
   }
   assertEquals(seen, Array.from({ length: 12 }, (_, at) => at));
-  await world.settle(world.client.deleteTopic("mail"));
+  await world.settle(world.client.deleteTopic("mail", { acceptLoss: true }));
   const stale = await world.settle(jobs.list({ after: "mail/0/10" }));
   assertEquals(stale.jobs.filter(({ value }) => value !== null), []);
   await world.createTopic("mail");
@@ -218,7 +218,9 @@ Deno.test("client.jobs: a page of large jobs ends early, and a deleted topic's j
 Deno.test("client.jobs: the jobs of an added partition are found without a worker", async () => {
   const { world, jobs, values } = await start();
   const growAndSend = async (partition: number) => {
-    await world.settle(world.client.alterTopic("mail", { partitions: partition + 1 }));
+    await world.settle(
+      world.client.alterTopic("mail", { partitions: partition + 1, acceptLoss: true }),
+    );
     await world.settle(world.client.producer().send("mail", { value: "new", partition }));
   };
   await growAndSend(1);

@@ -154,11 +154,12 @@ Deno.test("the HTTP API lists keys, and lists and cancels by key", () =>
 Deno.test("a cancellation includes the jobs of a recreated topic and of an added partition", async () => {
   const changes = {
     async recreated(world: World, pauseMs: number) {
-      await world.settle(world.client.deleteTopic("mail"));
+      await world.settle(world.client.deleteTopic("mail", { acceptLoss: true }));
       await world.cluster.run(pauseMs);
       await world.createTopic("mail", { partitions: 2 });
     },
-    added: (world: World) => world.settle(world.client.alterTopic("mail", { partitions: 2 })),
+    added: (world: World) =>
+      world.settle(world.client.alterTopic("mail", { partitions: 2, acceptLoss: true })),
   };
   const cases = [["recreated", 0], ["recreated", 20_000], ["added", 0]] as const;
   const calls = [[{ key: "a" }, {}], [{ state: "ready" }, {}], [{ state: "ready" }, {
@@ -175,7 +176,7 @@ Deno.test("a cancellation includes the jobs of a recreated topic and of an added
         world.client.producer().send("mail", { key: "a", value: "", partition: 1 }),
       );
       assertEquals(await world.settle(jobs.cancel(filter, options)), 1, `${change}, call ${at}`);
-      await world.settle(world.client.deleteTopic("mail"));
+      await world.settle(world.client.deleteTopic("mail", { acceptLoss: true }));
     }
   }
 });

@@ -125,7 +125,7 @@ Deno.test("SQS queues: deleting a queue ends its polls, and a new queue of its n
   const [old] = await queue.receive();
   const poll = queue.poll({ waitMs: 20_000 }).catch(({ code }) => code);
   await world.cluster.run(500);
-  await world.settle(world.client.deleteTopic("mail"));
+  await world.settle(world.client.deleteTopic("mail", { acceptLoss: true }));
   await world.settle(queue.sqs.remove());
   assertEquals(await world.settle(poll), "no_such_topic");
   assertEquals(await world.settle(world.client.jobGroups()), []);

@@ -175,9 +175,9 @@ Deno.test("an unfinished restore sends nothing, and can be abandoned, damaged an
   await world.createTopic("events");
   await world.cluster.run(1_000);
   assertEquals([await world.values("events"), machine.hasWork], [[], false]);
-  await world.settle(world.client.deleteTopic("events"));
+  await world.settle(world.client.deleteTopic("events", { acceptLoss: true }));
   await restoreWithoutOpening(world, file);
-  await world.settle(world.client.deleteTopic("children"));
+  await world.settle(world.client.deleteTopic("children", { acceptLoss: true }));
   await world.cluster.run(1_000);
   await world.settle(world.startRestore(file).done);
   await assertFinishes(world, 1);
@@ -204,7 +204,7 @@ Deno.test("deleting a closed topic does not cancel the children that the restore
   const file = await source.backUp();
   const world = await World.start(2);
   await restoreWithoutOpening(world, file);
-  await world.settle(world.client.deleteTopic("parents"));
+  await world.settle(world.client.deleteTopic("parents", { acceptLoss: true }));
   const { machine } = leaderOf(world, "parents");
   await world.cluster.until("the parent is forgotten", () => machine.records.isEmpty);
   // The child could finish before a cancellation takes effect, and would then hide it.
@@ -247,7 +247,7 @@ Deno.test("a restore keeps deadlines, signals, dead jobs' steps and pending canc
 
 Deno.test("the outbox of a deleted group is restored, and a child without a topic is lost", async () => {
   const { world } = await withStalledAppends(false);
-  await world.settle(world.client.deleteTopic("children"));
+  await world.settle(world.client.deleteTopic("children", { acceptLoss: true }));
   const backup = world.startBackup();
   await world.settle(backup.done);
   assertMatch(backup.warnings.join(), /1 unsent message of group parents.*no topic children/);
@@ -270,7 +270,7 @@ Deno.test("a restored parent learns that its child is lost if that topic was del
   const backup = world.startBackup();
   beforeRequests(backup, async (method, topic) => {
     if (method !== protocol.backupFetchMethod.name || topic !== "children") return;
-    await world.client.deleteTopic("children");
+    await world.client.deleteTopic("children", { acceptLoss: true });
     await wait(world, 1_000);
   });
   await world.settle(backup.done);

@@ -141,7 +141,7 @@ Deno.test("a child is lost when its group or its topic is deleted, and a copy ca
     const parent = await parents.add(1);
     await wait(1_000);
     await client.jobs("a").delete();
-    await client.deleteTopic("b");
+    await client.deleteTopic("b", { acceptLoss: true });
     const [{ headers }] = (await queues[2].list()).jobs;
     const copy = await client.enqueue("c", "2", { headers });
     await queues[2].cancel(copy.address);

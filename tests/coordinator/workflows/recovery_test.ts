@@ -52,7 +52,7 @@ Deno.test("a parent creates its children's queue again while only that queue's g
     );
     const worker = parents.process((job) => job.children("all", [parts.child(0)]));
     await (await parents.add(0)).status().then(() => wait(5_000));
-    await client.deleteTopic("parts");
+    await client.deleteTopic("parts", { acceptLoss: true });
     await wait(30_000);
     // Another program creates the topic, and has not yet started the group on it.
     await client.createTopic("parts");

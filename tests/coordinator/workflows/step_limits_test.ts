@@ -351,7 +351,7 @@ Deno.test("messages for a deleted topic are reported until their group is delete
     {
       using _ = refuseAppends("gone");
       await (await queue.add(1)).result();
-      await client.deleteTopic("gone");
+      await client.deleteTopic("gone", { acceptLoss: true });
     }
     await wait(8_000);
     const [{ text, fact }] = await findings();

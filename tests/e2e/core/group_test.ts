@@ -132,7 +132,10 @@ test("a queue is deleted whole, or its topic with its history, but never its gro
   await harness.runOk(["produce", topic, "--bootstrap", cluster.bootstrap], "job\n");
   const kept = await cluster.run(["topic", "delete", topic]);
   assertFails(kept, 1, "invalid_argument");
-  assertStringIncludes(kept.stderr, "destroy 1 unfinished job. To accept that, add --accept-loss");
+  assertStringIncludes(
+    kept.stderr,
+    "destroy 1 unfinished job. To proceed anyway, add --accept-loss",
+  );
   const { stderr } = await cluster.run(["topic", "delete", topic, "--accept-loss"]);
   assertStringIncludes(stderr, "also deleted its history");
   assertEquals((await topics()).includes(`${topic}.history`), false);

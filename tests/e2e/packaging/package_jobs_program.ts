@@ -50,7 +50,7 @@ export async function runJobs(bootstrap: string): Promise<string> {
   await worker.finished;
 
   const error: string | undefined = (await jobs.get(address))?.errors[0]?.message;
-  const isDeleted: boolean = await client.deleteTopic(topic.name);
+  const isDeleted: boolean = await client.deleteTopic(topic.name, { acceptLoss: true });
   const names = (await client.listTopics()).map(({ name }) => name);
   client.close();
   return [sent, error, nightly.name, isDeleted, names.includes("mail")].join(" | ");

@@ -197,7 +197,7 @@ sqsTest("a compacted topic is no queue", async (sqs) => {
 sqsTest("a purge covers a partition that has just been added", async (sqs) => {
   const { client } = sqs.cluster.program;
   const QueueUrl = await sqs.create("mail");
-  await client.alterTopic("mail", { partitions: 2 });
+  await client.alterTopic("mail", { partitions: 2, acceptLoss: true });
   await client.refresh();
   await client.producer().send("mail", { value: "m", partition: 1 });
   await sqs.ok("PurgeQueue", { QueueUrl });

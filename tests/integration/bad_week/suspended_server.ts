@@ -96,7 +96,7 @@ export async function suspendedServer({ site, machines, shop, operator, afterwar
   assert(late + answers.length > 0, "the resumed server has seen no late request");
   // `explain` would report the queues, which have no workers.
   const topics = names.flatMap((name) => [name, `${name}.drafts`]);
-  await Promise.all(topics.map((topic) => client.deleteTopic(topic)));
+  await Promise.all(topics.map((topic) => client.deleteTopic(topic, { acceptLoss: true })));
   return `${machine.id} is suspended for ${seconds} s; ${calls.length + callers.length} changes ` +
     `are reversed, of which ${repeated + callers.length} had waited for it; it then answers ` +
     `${answers.length} late copies, counts ${late}, and undoes none`;

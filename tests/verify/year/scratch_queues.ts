@@ -23,7 +23,7 @@ export class ScratchQueues implements Workload {
       await useTopic(name, application, visitor);
     } else {
       await retried(visitor, () => client.jobs(previous).delete());
-      await retried(visitor, () => client.deleteTopic(previous));
+      await retried(visitor, () => client.deleteTopic(previous, { acceptLoss: true }));
       await useSqsQueue(name, visitor);
     }
   }

@@ -60,8 +60,11 @@ export const TOPIC_ROUTES = {
   "DELETE /topics": {
     operation: "deleteTopic",
     effect: MANAGERS_CHANGE,
-    does: "delete a topic with all its messages",
-    takes: { name: withAlias("topic_name", required(text, topicField.description)) },
+    does: "delete a topic with all its messages, unless it has unfinished jobs",
+    takes: {
+      name: withAlias("topic_name", required(text, topicField.description)),
+      accept_loss: optional(flag, "Whether the topic is deleted even if it has unfinished jobs."),
+    },
     answers: confirmation,
     isLenient: true,
   },
@@ -105,7 +108,15 @@ export const TOPIC_ROUTES = {
     effect: MANAGERS_CHANGE,
     does: "change the settings of a topic",
     path: { topic: topicField },
-    takes: { number_of_partitions: optional(partitions, PARTITIONS), ...settings },
+    takes: {
+      number_of_partitions: optional(partitions, PARTITIONS),
+      ...settings,
+      accept_loss: optional(
+        flag,
+        "Whether partitions are added even if job ids may then be accepted again, ordered jobs " +
+          "may be overtaken, or the keys of a compacted topic may keep their old values.",
+      ),
+    },
     answers: topicDetails,
   },
 } satisfies Declarations;

@@ -1,6 +1,6 @@
 /** This module implements the HTTP routes that administer topics. */
 
-import { TrilogError } from "../../../base/errors.ts";
+import { inWords, TrilogError } from "../../../base/errors.ts";
 import {
   type AlterTopicOptions,
   TopicAdmin,
@@ -18,7 +18,10 @@ import { wantsPins } from "./pinned_jobs.ts";
 import { sentence } from "../../../base/text/sentence.ts";
 import { topicNoun } from "../../../protocol/nouns.ts";
 
-type Settings = Omit<InputOf<typeof TOPIC_ROUTES["PATCH /topics/{topic}"]>, "topic">;
+type Settings = Omit<
+  InputOf<typeof TOPIC_ROUTES["PATCH /topics/{topic}"]>,
+  "topic" | "accept_loss"
+>;
 
 export function topicHandlers(client: ApiClient): Handlers<typeof TOPIC_ROUTES> {
   const adminOf = (exchange: Exchange) => new TopicAdmin(callerClient(client, exchange));
@@ -37,9 +40,11 @@ export function topicHandlers(client: ApiClient): Handlers<typeof TOPIC_ROUTES> 
       );
       return success({ topics: topics.map(({ name }) => name) });
     },
-    async "DELETE /topics"({ managers, remainingMs }, { name }) {
-      const request = { requestId: client.newRequestId(), name };
-      await managers.request(deleteTopicMethod, request, remainingMs());
+    async "DELETE /topics"({ managers, remainingMs, headers }, { name, accept_loss }) {
+      // The Python library of 0.10.0 calls this route only in `delete` of a queue or a subscription.
+      const protectsJobs = !(accept_loss ?? headers["user-agent"] === "trilog-python");
+      const request = { requestId: client.newRequestId(), name, protectsJobs };
+      await managers.request(deleteTopicMethod, request, remainingMs()).catch(rejectInHttpWords);
       return success({ message: `Topic ${name} deleted with all its messages` });
     },
     async "GET /topics/{topic}"(exchange, { topic }) {
@@ -68,9 +73,15 @@ export function topicHandlers(client: ApiClient): Handlers<typeof TOPIC_ROUTES> 
       });
     },
     async "PATCH /topics/{topic}"(exchange, input) {
-      return success(fieldsOf(await adminOf(exchange).alter(input.topic, optionsOf(input))));
+      const options = { ...optionsOf(input), acceptLoss: input.accept_loss ?? false };
+      const details = await adminOf(exchange).alter(input.topic, options).catch(rejectInHttpWords);
+      return success(fieldsOf(details));
     },
   };
+}
+
+function rejectInHttpWords(thrown: unknown): never {
+  throw inWords(thrown, { accept_loss: () => "set accept_loss to true" });
 }
 
 function optionsOf(settings: Settings): AlterTopicOptions {

@@ -37,7 +37,7 @@ export function deleteTopicsHandler(host: KafkaHost, view: ClusterView): Handler
       }
       const name = topic.name ?? namesById.get(topic.topicId);
       if (name === undefined) throw refusal(kafkaError.unknownTopicId, "no topic has that id");
-      const request = { requestId: host.newRequestId(), name };
+      const request = { requestId: host.newRequestId(), name, protectsJobs: false };
       await peer.managers.request(deleteTopicMethod, request, CHANGE_TIMEOUT_MS);
     };
     const responses = await mapInSlices(host.clock, distinct, async (topic) => {

@@ -80,7 +80,7 @@ export const createQueue: Action<"CreateQueue"> = async (input, context) => {
   await messagesOf(context, queue).configure().catch(async (thrown) => {
     // A foreign group may have taken the name while the topic was being created.
     if (isNewTopic && isForeignGroupError(thrown)) {
-      const request = { requestId: context.client.newRequestId(), name };
+      const request = { requestId: context.client.newRequestId(), name, protectsJobs: false };
       await context.managers.request(deleteTopicMethod, request, REQUEST_MS);
     }
     throw thrown;
@@ -125,7 +125,7 @@ export const deleteQueue: Action<"DeleteQueue"> = async ({ QueueUrl }, context) 
     if (!queue.isDeclared) throw noSuchQueueError();
     if (await isShared(context, queue)) return await leaveTopic(context, catalog, queue);
     const messages = messagesOf(context, queue);
-    const request = { requestId: client.newRequestId(), name };
+    const request = { requestId: client.newRequestId(), name, protectsJobs: false };
     await managers.request(deleteTopicMethod, request, REQUEST_MS);
     // The queue is deleted even if these calls fail. Any state that remains is removed when a queue
     // with the same name is created.

@@ -213,7 +213,7 @@ Deno.test("large inputs are copied in small passes, and deleting their topic wai
   scenario(async ({ client }) => {
     const ids = Array.from({ length: 10 }, (_, at) => `job-${at}`);
     await runAll(client.queue("q", { history: true }), ids, undefined, "x".repeat(300_000));
-    await client.deleteTopic("q");
+    await client.deleteTopic("q", { acceptLoss: true });
     const { entries, gaps } = await storedHistory(client);
     assertEquals(entries.map(({ summary }) => summary.id).sort(), ids);
     assertEquals([new Set(entries.map(({ summary }) => summary.input)), gaps], [

@@ -207,7 +207,7 @@ Deno.test("a client that is closed still sends its lines, and a recreated queue 
       const texts = await textsOf(client);
       assertEquals([texts[0], texts.at(-1)], [name, " last"]);
       assertEquals(texts.filter((text) => text === " last").length, 1);
-      await client.deleteTopic("q");
+      await client.deleteTopic("q", { acceptLoss: true });
       await client.jobs("q").delete();
     }
   }));
@@ -344,7 +344,7 @@ Deno.test("a restored job keeps its lines, and gets none of an earlier job at it
   const source = await World.start(1, { managers: 1, brokers: 1 });
   for (const text of ["deleted", "before"]) {
     if (text === "before") {
-      await source.settle(source.client.deleteTopic("q"));
+      await source.settle(source.client.deleteTopic("q", { acceptLoss: true }));
       await source.settle(source.client.jobs("q").delete());
     }
     const queue = source.client.queue("q", { history: true, retries: 0 });

@@ -33,7 +33,7 @@ Deno.test("a job's history is complete as soon as its result is, and outlasts it
     assertEquals(lines.map(({ attempt }) => attempt), [1, 2, 3]);
     await other.result();
     await worker.stop();
-    await client.deleteTopic("q");
+    await client.deleteTopic("q", { acceptLoss: true });
     const reused = await queue.add({ order: 1 }, { id: "reused" });
     assertEquals([reused.address, (await reused.history()).id], [job.address, "reused"]);
     assertEquals(await queue.job({ id: "order-4" }).history(), history);

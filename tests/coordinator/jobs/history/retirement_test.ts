@@ -200,7 +200,7 @@ Deno.test("an original without its dead letter is cancelled, and one in the hist
     await using app = shop(client, { deadLetters: "letters", keepDeadMs: 0 });
     await app.kill("small");
     await wait(3_000);
-    await client.deleteTopic("letters");
+    await client.deleteTopic("letters", { acceptLoss: true });
     await app.kill("stuck");
     const { added, stillDead } = await app.queue.rerun(DEAD);
     assertEquals([added, ...listed(stillDead)], [2]);

@@ -99,14 +99,14 @@ Deno.test("an added partition is read by earlier subscriptions from its start, a
     const early = paid.subscription("early");
     await paid.create();
     await client.alterTopic("paid", { holdIds: false });
-    await client.alterTopic("paid", { partitions: 4 });
+    await client.alterTopic("paid", { partitions: 4, acceptLoss: true });
     await client.latestMetadata();
     for (const id of "123456") await paid.publish(id, { id });
     const late = paid.subscription("late");
     await paid.publish("7", { id: "7" });
     while ((await idsOf(early)).length < 7 || (await idsOf(late)).length < 1) await wait(500);
     assertEquals([await idsOf(early), await idsOf(late)], [[..."1234567"], ["7"]]);
-    await client.deleteTopic("paid");
+    await client.deleteTopic("paid", { acceptLoss: true });
     await wait(6_000);
     await paid.publish("8", { id: "8" });
     await wait(2_000);
@@ -225,7 +225,7 @@ Deno.test("job.send creates a declared event and its subscriptions, also after a
     assertEquals(await (await orders.add(1)).result(), 1);
     await wait(1_000);
     assertEquals(await Promise.all(audits.map(dataOf)), [[1], [1], [1]]);
-    await client.deleteTopic("started");
+    await client.deleteTopic("started", { acceptLoss: true });
     await wait(6_000);
     await (await orders.add(2)).result();
     await wait(3_000);

@@ -149,7 +149,7 @@ Deno.test("a wait ends when its queue is deleted, or stops keeping results", () 
     await unkept;
     const deleted = failure(Array.fromAsync(job.watch({ timeoutMs: 15_000 })), "no_such_job");
     await wait(200);
-    await client.deleteTopic("q");
+    await client.deleteTopic("q", { acceptLoss: true });
     await deleted;
   }));
 

@@ -170,7 +170,7 @@ Deno.test("a job is found in a topic that has been deleted and created again", (
   scenario(async ({ client }) => {
     await client.createTopic("q", { partitions: 1 });
     await client.jobs("q").configure({ topics: ["q"] });
-    await client.deleteTopic("q");
+    await client.deleteTopic("q", { acceptLoss: true });
     await client.createTopic("q", { partitions: 1 });
     const producer = client.producer();
     await producer.send("q", { value: "1" });

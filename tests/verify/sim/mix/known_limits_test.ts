@@ -33,8 +33,7 @@ async function addAroundGrowth(field: "id" | "key") {
     return world.settle(Promise.all(NAMES.map((name) => queue.add(name, { [field]: name }))));
   };
   await addAll(world);
-  await world.settle(world.client.alterTopic("q", { holdIds: false }));
-  await world.settle(world.client.alterTopic("q", { partitions: 2 }));
+  await world.settle(world.client.alterTopic("q", { partitions: 2, acceptLoss: true }));
   await world.cluster.run(2_000);
   const program = world.newProgram();
   return { second: await addAll(program), third: await addAll(program) };

@@ -60,7 +60,7 @@ async function deleteQueue(group, topics) {
   const path = isQueue ? `/queues/${encodeURIComponent(group)}` : groupPath(group);
   const response = await callApi(path, {}, "DELETE").catch(nullIf("no_such_group"));
   for (const name of isQueue ? [] : topics) {
-    await callApi("/topics", { name }, "DELETE").catch(nullIf("no_such_topic"));
+    await callApi("/topics", { name, accept_loss: true }, "DELETE").catch(nullIf("no_such_topic"));
   }
   return [`Queue ${groupLabel(group)} was deleted`, ...response?.warnings ?? []]
     .map((sentence) => `${sentence}.`).join(" ");

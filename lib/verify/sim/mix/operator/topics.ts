@@ -84,7 +84,8 @@ const grow = sharedAction({
     const count = deployment.metadata?.topics.get(topic)?.partitions.length ?? MAX_PARTITIONS;
     const options = deployment.metadata?.topicOptions.get(topic) ?? [];
     if (count >= MAX_PARTITIONS || holdsIds(options)) return false;
-    const alter = () => operator.client.alterTopic(topic, { partitions: count + 1 });
+    const alter = () =>
+      operator.client.alterTopic(topic, { partitions: count + 1, acceptLoss: true });
     return operator.call({ kind: "add_partition", subject: topic }, alter);
   },
 });
@@ -121,7 +122,7 @@ const recreate = sharedAction({
     const { operator } = world;
     const deletion = await operator.call({ kind: "delete_topic", subject: topic }, (call) => {
       recordDeletion(world, topic, call);
-      return operator.client.deleteTopic(topic);
+      return operator.client.deleteTopic(topic, { acceptLoss: true });
     });
     await operator.sleep(forMs);
     const plan = world.plan.topics.find(({ name }) => name === topic)!;
@@ -151,7 +152,8 @@ export async function useShortTopic(
   // An operator deletes no topic in the middle of its restore.
   if (!world.isApplicationRunning) return;
   // No topic may disappear while the audits read the cluster.
-  const remove = () => command(world, "delete_topic", name, deleteTopicMethod, { name });
+  const remove = () =>
+    command(world, "delete_topic", name, deleteTopicMethod, { name, protectsJobs: true });
   await insist(world, remove, "no_such_topic");
 }
 
