@@ -8,7 +8,7 @@
 import { concatBytes } from "../base/encoding/bytes.ts";
 import * as t from "../base/encoding/codec.ts";
 import { TrilogError } from "../base/errors.ts";
-import { levelOf, VALUELESS_RESULTS_LEVEL } from "../base/levels.ts";
+import { levelOf, STORED_STARTS_LEVEL, VALUELESS_RESULTS_LEVEL } from "../base/levels.ts";
 import {
   ADDED_PARTITIONS_LEVEL,
   ADMITTED_BACKLOG_LEVEL,
@@ -73,6 +73,7 @@ import {
   SNAPSHOT_VERSION,
   snapshotParts,
 } from "./snapshot_format.ts";
+import { StartTable, storedStarts } from "./jobs/limits/start_table.ts";
 import type { PassedRates } from "./jobs/limits/passed_rates.ts";
 import { formerQuietEndOf } from "./jobs/quiet_times.ts";
 import { DEFAULT_LIMITS, type ServerLimits } from "../base/server_limits.ts";
@@ -100,6 +101,7 @@ export class GroupMachine implements StateMachine {
   moves = new MoveTable();
   orphans: StoredOrphans = [];
   outcomes = new OutcomeTable();
+  starts = new StartTable();
   readonly servedRequests = new ServedRequests((number) => this.sharePartitions.get(number));
   readonly recentReceives = new RecentReceives();
   readonly details: DetailsBuffer;
@@ -278,6 +280,7 @@ export class GroupMachine implements StateMachine {
       moves: this.moves.store(),
       orphans: this.orphans.length > 0 ? this.orphans : null,
       outcomes: this.outcomes.store(),
+      starts: this.starts.store(),
     };
     return snapshotParts(pack([SNAPSHOT_VERSION, storedState.encode(state)]), this);
   }
@@ -328,6 +331,7 @@ export class GroupMachine implements StateMachine {
     this.moves = MoveTable.restore(stored.moves);
     this.orphans = stored.orphans ?? [];
     this.outcomes = new OutcomeTable(stored.outcomes);
+    this.starts = new StartTable(stored.starts);
     this.onMembersChanged();
     this.groups = new Map();
     this.sharePartitions = new Map();
@@ -510,6 +514,7 @@ export class GroupMachine implements StateMachine {
           this.removeSharePartition(sharePartition);
         }
         this.groups.delete(command.group);
+        this.starts.forget(command.group);
         this.outbox.dropped.delete(command.group);
         return;
       case "forget": {
@@ -801,6 +806,7 @@ const state = t.record({
   moves: t.since(SQS_LEVEL, t.packed, null),
   orphans: t.since(LOST_DELIVERIES_LEVEL, t.nullable(storedOrphans), null),
   outcomes: t.since(LATE_COPIES_LEVEL, storedOutcomes, null),
+  starts: t.since(STORED_STARTS_LEVEL, storedStarts, null),
 });
 const storedState = t.extended(state, { fields: 4, added: [null] });
 

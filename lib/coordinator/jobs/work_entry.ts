@@ -3,7 +3,7 @@
  * changes of jobs with their results, and everything that concerns steps and the outbox.
  */
 
-import { levelOf } from "../../base/levels.ts";
+import { levelOf, STORED_STARTS_LEVEL } from "../../base/levels.ts";
 import type { LogMs } from "../../base/time/time_kinds.ts";
 import type { SentMessage } from "../../protocol/jobs/job_messages.ts";
 import type { CommandOf } from "../commands.ts";
@@ -28,6 +28,7 @@ import {
   applyWrite,
   prolongWaits,
 } from "../workflows/step_writes.ts";
+import type { StartTable } from "./limits/start_table.ts";
 import { maySupersede } from "./superseding.ts";
 import { type Change, type ChangeKind, decodeChanges } from "./table/changes.ts";
 import type { ChangeContext } from "./table/transitions.ts";
@@ -40,6 +41,7 @@ import { applySuccession } from "../workflows/successions.ts";
 import { applySignal, applyTransfer } from "../workflows/signal_writes.ts";
 
 export interface WorkState extends StepState, RecordedState {
+  readonly starts: StartTable;
   /** Called with each change that an entry causes without naming it. It must not change the state. */
   onDerivedChange(sharePartition: number, change: Change): void;
 }
@@ -73,7 +75,10 @@ export class WorkEntry implements StepContext, ChangeContext {
     for (const { sharePartition: number, changes } of sharePartitions) {
       const decoded = decodeChanges(changes, this.level);
       const owner = state.sharePartition(number);
-      if (owner !== undefined) this.applyChanges(owner, decoded);
+      if (owner === undefined) continue;
+      this.applyChanges(owner, decoded);
+      if (this.level < STORED_STARTS_LEVEL) continue;
+      state.starts.record(state.group(owner.group)!, decoded, this.timeMs);
     }
     if (steps !== null) this.applyAfterChanges(steps);
     if (state.records.isEmpty) return;

@@ -24,9 +24,14 @@ function configure(
 }
 
 /** Runs a worker that finishes each job at once, and records when it receives each. */
-async function drain(world: WorkWorld, worker: string, times: number[]): Promise<void> {
+async function drain(
+  world: WorkWorld,
+  worker: string,
+  times: number[],
+  untilMs = 30_000,
+): Promise<void> {
   let jobs: readonly WorkJob[] = [];
-  for (let sequence = 1; world.nowMs < 30_000; sequence += 1) {
+  for (let sequence = 1; world.nowMs < untilMs; sequence += 1) {
     const results = jobs.map((job) => resultOf(job, "done"));
     ({ jobs } = await world.call(worker, { ...TAKE, maxWaitMs: 10_000, sequence, results })
       .catch(() => ({ jobs: [] })));
@@ -136,8 +141,36 @@ Deno.test("limits: no period has more starts than the rate allows, and the rate 
   }
 });
 
-Deno.test("limits: a new coordinator starts without tokens, and a new rate applies at once", async () => {
+for (const source of ["log", "snapshot"]) {
+  Deno.test(`limits: a new coordinator continues the rate from the ${source}`, async () => {
+    const world = filled(100);
+    await configure(world, { rate: { limit: 4, periodMs: 40_000 } });
+    const times: number[] = [];
+    void drain(world, "a", times, 120_000);
+    await world.run(1_000);
+    for (const waitMs of [38_000, 15_000, 60_000]) {
+      if (source === "snapshot") world.machine.restore(world.machine.snapshot());
+      world.newLeader();
+      await world.run(waitMs);
+    }
+    assertEquals(times.filter((timeMs, at) => times[at + 4] - timeMs < 40_000 - 2), []);
+    assertEquals(times.length, 12);
+  });
+}
+
+Deno.test("limits: a new coordinator does not wait if the rate has not been used", async () => {
   const world = filled(100);
+  await configure(world, { rate: { limit: 1, periodMs: 3_600_000 } });
+  world.newLeader();
+  const times: number[] = [];
+  void drain(world, "a", times);
+  await world.run(1_000);
+  assertEquals(times.length, 1);
+});
+
+Deno.test("limits: a new coordinator of level 9 starts without tokens, and a new rate applies at once", async () => {
+  const world = filled(100);
+  world.level = 9;
   await configure(world, { rate: { limit: 4, periodMs: 40_000 } });
   const times: number[] = [];
   void drain(world, "a", times);

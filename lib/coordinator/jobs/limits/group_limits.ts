@@ -1,9 +1,10 @@
 /**
  * A work group can have a concurrency limit and a rate limit, and can be paused. Running jobs are
  * counted from the replicated tables, so the concurrency limit survives a failover. Each rate limit
- * is a token bucket in memory, which starts empty after a failover.
+ * is a token bucket in memory, which a new coordinator derives from the stored starts.
  */
 
+import { STORED_STARTS_LEVEL } from "../../../base/levels.ts";
 import type { Timer } from "../../../base/time/clock.ts";
 import type { Delivery, WorkSettings } from "../../../protocol/jobs/work.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
@@ -14,7 +15,7 @@ import { RateLimit } from "./rate_limit.ts";
 import { MIN_CHECK_INTERVAL_MS } from "../check_timer.ts";
 
 export interface GroupLimitsOptions
-  extends Pick<CoordinatorLeadership, "clock" | "machine" | "logTimeMs"> {
+  extends Pick<CoordinatorLeadership, "clock" | "machine" | "logTimeMs" | "level"> {
   /** Called when a group that was at its limit may be able to deliver jobs again. */
   readonly onAvailable: () => void;
 }
@@ -39,9 +40,8 @@ export class GroupLimits {
   private wasAtConcurrencyLimit = false;
 
   constructor(private readonly options: GroupLimitsOptions) {
-    // The previous coordinator may just have spent all tokens.
-    for (const { name, settings } of options.machine.list()) {
-      if (settings.rateLimit > 0) this.rates.set(name, new RateLimit(0, this.nowMs));
+    for (const group of options.machine.list()) {
+      if (group.settings.rateLimit > 0) this.rates.set(group.name, this.storedRate(group));
     }
   }
 
@@ -104,6 +104,17 @@ export class GroupLimits {
 
   stop(): void {
     for (const group of [...this.rates.keys()]) this.forgetRate(group);
+  }
+
+  private storedRate({ name, settings: { rateLimit, ratePeriodMs } }: WorkGroup): RateLimit {
+    const { nowMs, options: { machine, level, logTimeMs } } = this;
+    // Without stored starts, the previous coordinator may just have spent all tokens.
+    if (level() < STORED_STARTS_LEVEL) return new RateLimit(0, nowMs);
+    const starts = machine.starts.of(name)
+      .map(({ lastMs, count }) => ({ lastMs: nowMs - Math.max(0, logTimeMs() - lastMs), count }))
+      .filter(({ lastMs }) => lastMs + ratePeriodMs > nowMs);
+    const tokens = starts.reduce((left, { count }) => left - count, rateLimit);
+    return RateLimit.after(starts, Math.max(0, tokens), nowMs);
   }
 
   private forgetRate(group: string): void {

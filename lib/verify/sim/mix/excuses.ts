@@ -81,8 +81,6 @@ export const EXCEPTIONS = {
   repeated_job:
     "The server cannot know that the work was done, so it gives the job to another worker.",
   unreported_attempt: "The job can then lose an attempt although its handler was never called.",
-  rate_after_failover:
-    "The one period around the failover can therefore start up to twice as many jobs",
   unfair_turns: "Until it has read them, one key can get more turns than the others",
   cancelled_slot:
     "The job counts towards the concurrency limits until then, or until its lease expires.",
@@ -163,6 +161,7 @@ export const BLIND_SPOTS = {
   failed_read: "A read has failed, so there is nothing to check. An audit repeats its reads.",
   moving_state: "The state may have changed while it was read, or only a part of it was read.",
   fault_nearby: "A fault may have delayed what the judge measures, or have made it outdated.",
+  unstored_starts: "The cluster may have been below level 10, where a failover resets a rate.",
   changed_key_settings: "The judge cannot tell which starts count towards a rate that has changed.",
   slow_transaction: "A fenced transaction has lasted so long that it may have timed out.",
   traceless_transaction: "The messages that would show an unknown outcome may have been deleted.",

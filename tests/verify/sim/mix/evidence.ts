@@ -22,10 +22,6 @@ export const EVIDENCE: Readonly<Record<ExceptionName, Evidence>> = {
     file: "coordinator/jobs/unreported_test.ts",
     test: "an unclaimed job loses an attempt only if it was a suspect",
   },
-  rate_after_failover: {
-    file: "coordinator/jobs/limits_test.ts",
-    test: "limits: a new coordinator starts without tokens",
-  },
   unfair_turns: { plan: "new-leader-forgets-slots-of-keys" },
   cancelled_slot: { plan: "cancellation-frees-slot-of-key-at-once" },
   running_in_order: {
