@@ -13,8 +13,10 @@ export const command = defineCommand({
     "\n" +
     "With --input text, the default on Windows, CRLF ends a line, a byte order mark\n" +
     "is removed, UTF-16 is converted, and other encodings than UTF-8 are refused.\n" +
-    "--input bytes sends raw bytes on every system. A CR alone never ends a line,\n" +
-    "and every other format warns about an input that has only such line endings.\n" +
+    "--input bytes sends raw bytes on every system. Elsewhere than on Windows, so\n" +
+    "does the default, but it refuses an input that begins with a byte order mark,\n" +
+    "as UTF-16 does. A CR alone never ends a line, and every format but bytes warns\n" +
+    "about an input that has only such line endings.\n" +
     "\n" +
     "With --input json, each line is a JSON object in the format that `consume\n" +
     "--json` prints. The field value is required and may be null. The fields key,\n" +

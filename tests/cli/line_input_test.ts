@@ -5,8 +5,9 @@ import { concatBytes, utf8 } from "../../lib/base/encoding/bytes.ts";
 import {
   onlyText,
   plainText,
+  unmarkedBytes,
   warningOfBareCr,
-  warningOfWindowsText,
+  warningOfCrlf,
 } from "../../lib/cli/produce/line_input.ts";
 import { readLineBatches } from "../../lib/terminal/lines.ts";
 import { utf16 } from "../support/utf16.ts";
@@ -34,22 +35,35 @@ Deno.test("text in another encoding is refused", () => {
   assertThrows(() => onlyText(() => null)(Uint8Array.of(0xf6, 10)), Error, "--input bytes");
 });
 
-Deno.test("raw lines stay unchanged, and those from Windows get one warning", async () => {
+Deno.test("raw lines stay unchanged, and those that end with CRLF get one warning", async () => {
   const cases = [
     [utf8("a\nb\r\n"), /^$/],
+    [Uint8Array.of(0xff, 0, 10, 0xff, 0xfe, 10), /^$/],
     [utf8(TEXT), /^.* has CRLF .*--input text.*$/],
-    [utf8("\ufeffa"), /^.* byte order mark.*--input text.*$/],
-    [utf8(`\ufeff${TEXT}`), /^.* byte order mark.* CRLF .*$/],
-    [utf16(TEXT), /^.* UTF-16.*--input text.*$/],
   ];
   for (const [bytes, expected] of cases) {
     for (let at = 0; at <= bytes.length; at += 1) {
       const warnings = [];
-      assertEquals(
-        await read(warningOfWindowsText(cut(bytes, at), (text) => warnings.push(text))),
-        bytes,
-      );
+      const chunks = warningOfCrlf(unmarkedBytes(cut(bytes, at)), (text) => warnings.push(text));
+      assertEquals(await read(chunks), bytes);
       assertMatch(warnings.join("\n"), expected);
+    }
+  }
+});
+
+Deno.test("raw input with a byte order mark is refused before its first line", async () => {
+  const cases = [
+    [utf16(TEXT), "it is UTF-16"],
+    [utf16(TEXT, "big"), "it is UTF-16"],
+    [utf8("\ufeff\na\n"), "byte order mark"],
+  ];
+  for (const [bytes, cause] of cases) {
+    for (let at = 0; at <= bytes.length; at += 1) {
+      const batches = readLineBatches(unmarkedBytes(cut(bytes, at)), 100);
+      const readLine = async () => {
+        for await (const lines of batches) assertEquals(lines, []);
+      };
+      assertMatch((await assertRejects(readLine, Error, cause)).message, /--input bytes/);
     }
   }
 });

@@ -9,6 +9,8 @@ const NEWLINE = 10;
 const CARRIAGE_RETURN = 13;
 /** This many bytes reveal a byte order mark. */
 const START_BYTES = 3;
+const CRLF_WARNING = "standard input has CRLF line endings, so its messages end with a carriage " +
+  "return; use --input text to remove such bytes, or --input bytes to keep them without this warning";
 
 /** Yields a text as UTF-8 without a byte order mark, and with LF in place of CRLF. */
 export async function* plainText(
@@ -43,47 +45,49 @@ export function onlyText(read: MessageReader): MessageReader {
 }
 
 /**
- * Yields the chunks unchanged, and warns once if the first line looks like text from Windows. Later
- * lines are not examined, because binary data may contain CRLF anywhere.
+ * Yields the chunks unchanged, but throws before the first line is complete if the input begins with
+ * a byte order mark. It converts nothing, because binary data may begin with the same bytes.
  */
-export async function* warningOfWindowsText(
+export async function* unmarkedBytes(
+  input: AsyncIterable<Uint8Array>,
+): AsyncGenerator<Uint8Array, void, void> {
+  let start: Uint8Array = EMPTY_BYTES;
+  for await (const chunk of input) {
+    if (start.length < START_BYTES) {
+      start = concatBytes([start, chunk.subarray(0, START_BYTES - start.length)]);
+      if (markedEncoding(start) !== null) throw markError(start);
+    }
+    yield chunk;
+  }
+}
+
+function markError(start: Uint8Array): TrilogError {
+  const cause = isUtf16(start)
+    ? "it is UTF-16, so its lines would not be split correctly"
+    : "it begins with a byte order mark, which would become part of the first message";
+  const advice = "Use --input text to convert it, or --input bytes to send it unchanged";
+  return new TrilogError("invalid_argument", `Cannot read standard input: ${cause}. ${advice}`);
+}
+
+/**
+ * Yields the chunks unchanged, and warns once if the first line ends with CRLF. Later lines are not
+ * examined, because binary data may contain CRLF anywhere.
+ */
+export async function* warningOfCrlf(
   input: AsyncIterable<Uint8Array>,
   warn: (warning: string) => void,
 ): AsyncGenerator<Uint8Array, void, void> {
-  let start: Uint8Array = EMPTY_BYTES;
   let lastByte: number | undefined;
   let isExamined = false;
-  const examine = (hasCrlf: boolean) => {
-    isExamined = true;
-    const warning = warningOf(start, hasCrlf);
-    if (warning !== null) warn(warning);
-  };
   for await (const chunk of input) {
     if (!isExamined) {
-      start = concatBytes([start, chunk.subarray(0, START_BYTES - start.length)]);
       const end = chunk.indexOf(NEWLINE);
-      if (end >= 0) examine((chunk[end - 1] ?? lastByte) === CARRIAGE_RETURN);
+      isExamined = end >= 0;
+      if (isExamined && (chunk[end - 1] ?? lastByte) === CARRIAGE_RETURN) warn(CRLF_WARNING);
       lastByte = chunk.at(-1) ?? lastByte;
     }
     yield chunk;
   }
-  if (!isExamined) examine(false);
-}
-
-function warningOf(start: Uint8Array, hasCrlf: boolean): string | null {
-  if (isUtf16(start)) {
-    return "standard input is UTF-16; it is sent as raw bytes, so lines will not be split " +
-      "correctly (--input text converts it)";
-  }
-  const causes = [
-    ...markedEncoding(start) !== null
-      ? ["a byte order mark, which stays in the first message"]
-      : [],
-    ...hasCrlf ? ["CRLF line endings, so its messages end with a carriage return"] : [],
-  ];
-  if (causes.length === 0) return null;
-  return `standard input has ${causes.join(", and ")}; use --input text to remove such bytes, ` +
-    "or --input bytes to keep them without this warning";
 }
 
 /**

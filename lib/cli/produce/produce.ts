@@ -37,7 +37,13 @@ import {
   withSchedule,
 } from "./message_readers.ts";
 import { produceJobs } from "./job_lines.ts";
-import { onlyText, plainText, warningOfBareCr, warningOfWindowsText } from "./line_input.ts";
+import {
+  onlyText,
+  plainText,
+  unmarkedBytes,
+  warningOfBareCr,
+  warningOfCrlf,
+} from "./line_input.ts";
 import { TopicLimit } from "./topic_limit.ts";
 import { produceUnique, readOnlyMessage } from "./unique_job.ts";
 
@@ -256,7 +262,7 @@ function inputOf(
   const chunks = warningOfBareCr(stdin, warn);
   if (isJson(input)) return textChunks(chunks);
   if (isText(input)) return plainText(chunks);
-  return warningOfWindowsText(keySeparator === undefined ? chunks : textChunks(chunks), warn);
+  return warningOfCrlf((keySeparator === undefined ? unmarkedBytes : textChunks)(chunks), warn);
 }
 
 /** Returns the reader for the input format that the flags select. */
