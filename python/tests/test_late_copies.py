@@ -81,7 +81,7 @@ def test_a_missing_schedule_is_reported_after_a_lost_attempt(queue, wire):
 def test_attempts_share_their_id_and_are_retries_once_one_may_have_an_effect(queue, wire):
     wire.script = [NotSentError(), expiry(), TimeoutError(), expiry()]
     queue.pause()
-    assert [one.headers.get(RETRY) for one in wire.sent] == ["false"] * 3 + [None] * 2
+    assert [one.headers.get(RETRY) for one in wire.sent] == ["false"] * 3 + ["true"] * 2
     assert len({one.headers[ID] for one in wire.sent}) == 1
 
 

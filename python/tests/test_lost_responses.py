@@ -33,7 +33,14 @@ def proxy(server):
 
             def forward():
                 url = f"http://{server.address}{self.path}"
-                response = urllib3.request(self.command, url, body=body, timeout=PATIENCE)
+                headers = {
+                    one: self.headers[one]
+                    for one in listener.forwarded_headers
+                    if one in self.headers
+                }
+                response = urllib3.request(
+                    self.command, url, body=body, headers=headers, timeout=PATIENCE
+                )
                 return response.status, response.json()
 
             rule = listener.rules.get(f"{self.command} {self.path.rpartition('/')[2]}")
@@ -49,7 +56,7 @@ def proxy(server):
 
     with ThreadingHTTPServer(("127.0.0.1", 0), Proxy) as listener:
         listener.rules, listener.address = {}, f"127.0.0.1:{listener.server_port}"
-        listener.workers = []
+        listener.workers, listener.forwarded_headers = [], []
         threading.Thread(target=listener.serve_forever, args=(0.02,), daemon=True).start()
         with ThreadPoolExecutor() as threads:
 
@@ -358,6 +365,22 @@ def test_the_deletion_of_a_schedule_whose_response_is_lost_has_an_unknown_outcom
     with fails_with("outcome_unknown", "An earlier attempt may have deleted it"):
         schedules.delete("nightly")
     assert not schedules.delete("nightly")
+
+
+def test_a_repeated_cancellation_does_not_report_too_few_jobs(proxy, name):
+    queue = trilog.Client(proxy.address).queue(name)
+    queue.add(1)
+
+    def lose(body, forward):
+        proxy.rules.clear()
+        forward()
+
+    # Without the request id, the server has no stored response, as after a crash.
+    proxy.rules["POST cancel"] = lose
+    proxy.forwarded_headers.append("trilog-retry")
+    with fails_with("outcome_unknown", "Cannot count the cancelled jobs"):
+        queue.cancel(state="ready")
+    assert queue.cancel(state="ready") == 0
 
 
 def test_a_deletion_whose_response_is_lost_deletes_the_whole_queue(proxy, server, name):

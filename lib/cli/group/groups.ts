@@ -224,20 +224,22 @@ export function deadJobs(
       await printLines(output.terminal, deadLines(workGroup, output.json));
       return 0;
     }
-    let counts = { reported: 0, cleanedUp: 0 };
-    const jobs = flags.revive
-      ? await resolveDead(client, group, "revive", (given) => counts = given)
-      : await resolveDead(client, group, "drop");
+    let counts = { reported: 0, cleanedUp: 0, isLowerBound: false };
+    const action = flags.revive ? "revive" : "drop";
+    const jobs = await resolveDead(client, group, action, (given) => counts = given);
     if (jobs === null) throw noSuchWorkGroup(group);
     const outcomeText = flags.revive ? "waiting again" : "finished";
-    const { reported, cleanedUp } = counts;
+    const { isLowerBound } = counts;
+    const { reported = 0, cleanedUp = 0 } = flags.revive ? counts : {};
     const object = {
       group,
       jobs,
+      ...isLowerBound && { isLowerBound },
       ...reported > 0 && { reported },
       ...cleanedUp > 0 && { cleanedUp },
     };
-    await printResult(output, object, `${counted(jobs, "job")} ${outcomeText}`);
+    const text = `${isLowerBound ? "at least " : ""}${counted(jobs, "job")} ${outcomeText}`;
+    await printResult(output, object, text);
     if (cleanedUp > 0) printError(output.terminal, `warning: ${cleanedUpWarning(cleanedUp)}`);
     if (reported > 0) {
       printError(output.terminal, `warning: ${reportedWarning(reported, "retried")}`);

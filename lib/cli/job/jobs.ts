@@ -8,7 +8,11 @@ import type { Client } from "../../client/client.ts";
 import { UNSCANNED_REASON } from "../../client/jobs/key_selection.ts";
 import { formatJobAddress } from "../../protocol/jobs/job_address.ts";
 import { CLEANED_UP_REASON } from "../../client/jobs/cleaned_up_jobs.ts";
-import type { JobAction, JobChangeResult } from "../../client/jobs/job_changes.ts";
+import {
+  type JobAction,
+  type JobChangeResult,
+  uncountedError,
+} from "../../client/jobs/job_changes.ts";
 import { targetOf } from "../../client/jobs/job_status_reader.ts";
 import { warningsInQueueTerms } from "../../client/queues/queue_lookup.ts";
 import { readJobHistory } from "../../client/search/job_history.ts";
@@ -331,7 +335,6 @@ function changeJobs(
   return withGroupClient(flags, group, async (client) => {
     const received: Text[] = [];
     let missingErrorsIndex = -1;
-    let isCountKnown = true as boolean;
     const filter = { ...filterOf(flags), ...times && periodOf(times, client.clock.wallMs()) };
     const result = await client.jobs(group).change(
       action,
@@ -343,26 +346,25 @@ function changeJobs(
       },
       {
         onMissingErrors: (warning) => missingErrorsIndex = received.push(warning) - 1,
-        onUncounted: () => isCountKnown = false,
       },
     );
     const warnings = await warningsInQueueTerms(client, group, received);
-    const { count: jobs, freedIds, reported, cancelling, cleanedUp } = result;
+    const { count: jobs, freedIds, reported, cancelling, cleanedUp, isLowerBound } = result;
     if (jobs + freedIds + reported === 0 && reference !== null) {
-      if (!isCountKnown && cleanedUp === 0) throw uncountedError(action);
+      if (isLowerBound && cleanedUp === 0) throw uncountedError(action, 0);
       throw await unchangedError(client, action, group, reference, cleanedUp > 0, options);
     }
     const object = {
       group,
       jobs,
-      ...!isCountKnown && { isLowerBound: true },
+      ...isLowerBound && { isLowerBound },
       ...freedIds > 0 && { freedIds },
       ...reported > 0 && { reported },
       ...cancelling > 0 && { cancelling },
       ...cleanedUp > 0 && { cleanedUp },
       ...warnings.length > 0 && { warnings },
     };
-    await printResult(output, object, changeLines(action, result, options, isCountKnown));
+    await printResult(output, object, changeLines(action, result, options));
     await output.terminal.flush();
     for (const [index, warning] of warnings.entries()) {
       const isAboutErrors = index === missingErrorsIndex;
@@ -380,11 +382,10 @@ function changeJobs(
 
 function changeLines(
   action: JobAction,
-  { count, freedIds, cancelling }: JobChangeResult,
+  { count, freedIds, cancelling, isLowerBound }: JobChangeResult,
   { freeId, freeFinishedId }: JobCancelOptions,
-  isCountKnown: boolean,
 ): string[] {
-  const verb = (action === "retry" ? "retried" : "cancelled") + (isCountKnown ? "" : " at least");
+  const verb = (action === "retry" ? "retried" : "cancelled") + (isLowerBound ? " at least" : "");
   // Scripts may compare the line of a plain cancellation by id.
   const showsIds = freedIds > 0 && (freeId || freeFinishedId);
   const freed = showsIds ? ` and freed ${counted(freedIds, "id")}` : "";
@@ -393,12 +394,6 @@ function changeLines(
   const marked = `marked ${counted(cancelling, "job")} as cancelling, until the running handlers ` +
     "and children have ended. To cancel at once, add --force";
   return count > cancelling || showsIds ? [done, marked] : [marked];
-}
-
-function uncountedError(action: JobAction): TrilogError {
-  const reason = "a response was lost, and the job had changed when the request was repeated. " +
-    "The first request has probably taken effect, so read the job's state";
-  return new TrilogError("outcome_unknown", `Cannot confirm the request to ${action}: ${reason}`);
 }
 
 async function unchangedError(

@@ -182,9 +182,12 @@ export function causeField(error: TrilogError): JsonFields {
 }
 
 /** Returns the response for an error. `fields` are added to its body. */
-export function failure(error: TrilogError, fields: JsonFields = {}): HttpResponse {
+export function failure(
+  error: TrilogError,
+  fields: JsonFields = {},
+  status: number = STATUSES[error.code] ?? (isTemporary(error) ? 503 : 400),
+): HttpResponse {
   const { code, message } = error;
-  const status = STATUSES[code] ?? (isTemporary(error) ? 503 : 400);
   const phrases = failurePhrases(error);
   const body = { status: "failure", message, code, ...causeField(error), ...fields };
   return json(status, phrases.length === 0 ? body : { ...body, phrases }, headersFor(status));

@@ -14,7 +14,7 @@ const ID_HEADER = {
 const EXPIRY_HEADERS = {
   "Trilog-Retry": optional(
     word("true", "false"),
-    "With `false`, no other attempt has been sent, so the response does not wait until the outcome is stored.",
+    "With `false`, no other attempt has been sent, so the response does not wait until the outcome is stored. With `true`, a retry or cancellation of jobs fails with `outcome_unknown` instead of returning a count that may omit the jobs of an earlier attempt.",
   ),
   "Trilog-Sent-At": optional(
     whole,

@@ -303,7 +303,13 @@ const changeJobs = {
       id: Object.keys(filter),
     },
   },
-  answers: { count: required(whole, "The number of jobs that were changed."), warnings },
+  answers: {
+    count: required(
+      whole,
+      "The number of jobs that were changed. If a lost response leaves it unknown, the request completes, and fails with the status 409 and `outcome_unknown`.",
+    ),
+    warnings,
+  },
 };
 
 const retriedState = optional(

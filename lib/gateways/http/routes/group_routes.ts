@@ -8,7 +8,7 @@ import { sentence, type Text } from "../../../base/text/sentence.ts";
 import { keepingPhrases } from "../../../client/jobs/warnings.ts";
 import { groupNoun } from "../../../protocol/nouns.ts";
 import { formatJobAddress, parseJobAddress } from "../../../protocol/jobs/job_address.ts";
-import type { JobAction } from "../../../client/jobs/job_changes.ts";
+import { type JobAction, uncountedError } from "../../../client/jobs/job_changes.ts";
 import { JobGroup, listJobGroups } from "../../../client/jobs/job_group.ts";
 import { keyOf } from "../../../client/jobs/job_group_options.ts";
 import type {
@@ -35,7 +35,7 @@ import {
   keyedJobFields,
   versionFields,
 } from "./job_fields.ts";
-import { type HttpResponse, type JsonFields, success } from "../message.ts";
+import { failure, type HttpResponse, type JsonFields, success } from "../message.ts";
 import { millisecondsOf, optionalMs } from "../schema/schema.ts";
 import { timesOf } from "./search_routes.ts";
 
@@ -47,6 +47,7 @@ type WarningFields = (warnings: readonly Text[]) => Promise<JsonFields>;
  * the server closes a connection whose response exceeds `limits.httpUnreadBytes`.
  */
 const PAGE_CHARACTERS = 4 * 1024 * 1024;
+const CONFLICT = 409;
 
 function jobGroupOf(client: ApiClient, exchange: Exchange, group: string): JobGroup {
   return new JobGroup(callerClient(client, exchange), group, optionalJsonText);
@@ -153,8 +154,10 @@ async function changeJobs(
     ...action === "cancel" &&
       { freeId: input.free_id, freeFinishedId: input.free_finished_id, force: input.force },
     ...action === "retry" && { skipReported: input.skip_reported },
-  }, { state: input.state, partsOf });
+  }, { state: input.state, partsOf, isRepeated: exchange.headers["trilog-retry"] === "true" });
   const { count, freedIds, reported, cancelling, cleanedUp } = result;
+  // Callers repeat a request after a status of 503, and would then take the low count for exact.
+  if (result.isLowerBound) return failure(uncountedError(action, count), {}, CONFLICT);
   const isUnconditional = (input.address ?? input.id) !== undefined && input.state === undefined;
   if (action === "retry" && count + reported + cleanedUp === 0 && isUnconditional) {
     warnings.push(
