@@ -129,7 +129,7 @@ async function checkMessages(
       }
       const method = protocol.lostOffsetsMethod;
       const lost = world.client.partitionRequest(topic, partition, method, {}, { deadlineMs: 9e3 });
-      const jumps = start < end ? [{ from: end, to: next }] : [];
+      const jumps = start < end || end === 0 ? [{ from: end, to: next }] : [];
       assertEquals((await world.settle(lost)).ranges, jumps, `${name} reports no other loss`);
     }
   }
@@ -159,7 +159,8 @@ async function checkTransactions(
       : [0, whole];
     assert(allowed.includes(count), `${count} messages of ${JSON.stringify(transaction)}`);
   }
-  const position = (await world.committed("copier", "input")).offset ?? 0;
+  // A group that was at the end of its partition has followed the jump.
+  const position = protocol.movedToRange((await world.committed("copier", "input")).offset ?? 0, 0);
   const copies = values.filter((value) => value.startsWith("copy")).sort();
   assertEquals(copies, Array.from({ length: position }, (_, at) => `copy${at}`).sort());
   assert(position > 0 && committedBefore.length > 0, "the load has committed transactions");
@@ -216,6 +217,8 @@ function contentOf(file: string) {
       const [startOffset, endOffset] = [part.startOffset, part.endOffset]
         .map((offset) => protocol.movedToRange(offset, 0));
       others.push(JSON.stringify({ ...part, startOffset, endOffset }));
+    } else if (part.kind === "position") {
+      others.push(JSON.stringify({ ...part, offset: protocol.movedToRange(part.offset, 0) }));
     } else if (!["cluster", "origin", "end"].includes(part.kind)) others.push(JSON.stringify(part));
   }
   return { messages, jobs, others: others.sort() };
