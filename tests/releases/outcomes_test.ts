@@ -10,11 +10,9 @@ import { Program } from "./program.ts";
 import { readRecord } from "./records.ts";
 
 /** The upgrade notes list these. */
-const WITHDRAWN = [
-  "json cluster level: obstacle",
-  "json group set: settings.earlyDelivery",
-  "exit topic alter, ids are held: 1",
-];
+const WITHDRAWN = ["json cluster level: obstacle", "json group set: settings.earlyDelivery"];
+/** Only the managers of this release add partitions to an empty topic that holds ids. */
+const LIFTED_REFUSAL = "exit topic alter, ids are held: 1";
 
 const runner = await Program.load();
 
@@ -26,7 +24,7 @@ Deno.test("commands print the same keys and exit with the same statuses as in th
     const present = new Set(await outcomesOf(surroundings));
     const recorded = readRecord("outcomes");
     assert(recorded.length > 350);
-    assertEquals(recorded.filter((line) => !present.has(line)), WITHDRAWN);
+    assertEquals(recorded.filter((line) => !present.has(line)), [...WITHDRAWN, LIFTED_REFUSAL]);
   }, build);
 });
 

@@ -90,7 +90,6 @@ export const EXCEPTIONS = {
   former_quiet_time: "A new job waits behind an older job of its key that it can no longer replace",
   ended_delay: "If you retry the later job to end its delay, it runs before the earlier one.",
   partial_filter: "If the command fails, it may already have changed some of the jobs.",
-  low_count: "the reported number can be too low, or even zero",
   missed_ticks: "By default it sends only the latest missed tick afterwards, and skips the others.",
 
   added_partition: "the queue accepts one more job with that id",

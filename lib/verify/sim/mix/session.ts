@@ -234,7 +234,7 @@ export class Session extends ClientProcess {
     return {
       "trilog-request-id": requestId,
       "trilog-sent-at": `${Math.round(this.clock.wallMs() + this.correctionMs)}`,
-      ...isFirst && { "trilog-retry": "false" },
+      "trilog-retry": String(!isFirst),
     };
   }
 

@@ -42,7 +42,6 @@ export const EVIDENCE: Readonly<Record<ExceptionName, Evidence>> = {
     test: "a delayed job that is retried overtakes a job in its quiet time",
   },
   partial_filter: { plan: "known-limit-partial-filter" },
-  low_count: { plan: "retry-of-lost-job-is-a-duplicate" },
   missed_ticks: {
     file: "coordinator/schedules/scheduler_test.ts",
     test: "scheduler: after a long outage, the missed tick is sent at once",

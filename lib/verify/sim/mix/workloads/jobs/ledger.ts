@@ -308,14 +308,9 @@ export class JobLedger {
     }).filter(({ call }) => call.effectUntilMs >= message.call.startMs);
   }
 
-  private mayHaveChangedJob({ outcome, value, error, startMs, endMs }: Call<number>): boolean {
+  private mayHaveChangedJob({ outcome, value, error }: Call<number>): boolean {
     if (outcome === "refused") return error!.message.includes("which is now finished");
-    if (outcome === "unknown" || value! > 0) return true;
-    // The repetition of a request whose response was lost finds the job changed already.
-    const mayBeRepeated = this.faultsBetween(startMs, endMs).some(({ kind, fromMs }) =>
-      fromMs >= startMs || !["crash", "power", "restart"].includes(kind)
-    );
-    return this.world.judge.accepts(mayBeRepeated && "low_count");
+    return outcome === "unknown" || value! > 0;
   }
 }
 
