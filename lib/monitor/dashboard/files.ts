@@ -65,6 +65,7 @@ import searchPages from "./page/search/search_pages.js" with { type: "text" };
 import actions from "./page/shared/actions.js" with { type: "text" };
 import components from "./page/shared/components.js" with { type: "text" };
 import dialog from "./page/shared/dialog.js" with { type: "text" };
+import focus from "./page/shared/focus.js" with { type: "text" };
 import formatters from "./page/shared/formatters.js" with { type: "text" };
 import frame from "./page/shared/frame.js" with { type: "text" };
 import requestIds from "./page/shared/request_ids.js" with { type: "text" };
@@ -149,6 +150,7 @@ const FILES: Readonly<Record<string, string>> = {
   "shared/actions.js": actions,
   "shared/components.js": components,
   "shared/dialog.js": dialog,
+  "shared/focus.js": focus,
   "shared/formatters.js": formatters,
   "shared/frame.js": frame,
   "shared/request_ids.js": requestIds,

@@ -4,6 +4,7 @@ import { html, useEffect } from "./preact.js";
 import { connect, entriesOf, store } from "./store.js";
 import { needsSignIn } from "./session.js";
 import { Note } from "./shared/components.js";
+import { focusView } from "./shared/focus.js";
 import { Banner, SignIn, SignOut, startPage, ThemeButton } from "./shared/frame.js";
 import { currentQuery, currentSegments } from "./shared/route.js";
 import { time } from "./shared/times.js";
@@ -51,8 +52,6 @@ function OtherPages() {
   return links.length > 0 && html`The same page is at${links}.`;
 }
 
-const focusView = () => document.querySelector("main").focus({ preventScroll: true });
-
 function App() {
   const [first, ...segments] = currentSegments();
   const name = Object.hasOwn(VIEWS, first) ? first : "";
@@ -60,10 +59,6 @@ function App() {
   useEffect(() => {
     document.title = `${title} · trilog`;
   }, [title]);
-  // A link that has led to another view is gone, and the keyboard would start again at the top.
-  useEffect(() => {
-    if (document.activeElement === document.body && store.link !== "loading") focusView();
-  }, [name, segments[0]]);
   const isLoading = store.link === "loading";
   return html`
     <header class="top">

@@ -39,7 +39,7 @@ function App() {
       <span class="push"><${ThemeButton} /><${SignOut} /></span>
     </header>
     <${Banner}>Other nodes serve the same page if they were started with --http.<//>
-    <main class=${store.link}>
+    <main class=${store.link} tabindex="-1">
       <h1 class="hidden">Raft group</h1>
       ${needsSignIn()
         ? html`<${SignIn} />`

@@ -35,8 +35,8 @@ export function Dialog({ title, action, isDestructive = false, isReady = true, s
         <${Failure} text=${failure} />
         <div class="row buttons">
           <button type="button" onClick=${() => dialog.current.close()}>Close</button>
-          <button class=${isDestructive ? "danger" : "main"} disabled=${isBusy ||
-            !isReady}>${action}</button>
+          <button class=${isDestructive ? "danger" : "main"} disabled=${!isReady}
+            aria-disabled=${isBusy}>${action}</button>
         </div>
       </form>
     </dialog>

@@ -7,6 +7,7 @@ import { serverNowMs, store, useStore, watchConnection } from "../store.js";
 import { ActionViews, watchActions } from "./actions.js";
 import { Note, options } from "./components.js";
 import { Field } from "./dialog.js";
+import { keepFocus } from "./focus.js";
 import { ago } from "./formatters.js";
 import { oldestOutdatedRead } from "./requests.js";
 import { time } from "./times.js";
@@ -25,6 +26,7 @@ export async function startPage(App) {
   await bindToSession();
   watchConnection();
   watchActions();
+  keepFocus();
   render(html`<${Page} />`, document.getElementById("app"));
 }
 
