@@ -3,6 +3,7 @@
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
 import { TIMEOUT_MS } from "../../tools/harness/harness.ts";
+import { skipIf } from "../../tools/harness/skipping.ts";
 import {
   type AxeResults,
   type Browser,
@@ -15,7 +16,14 @@ const axe = requirePackage("axe-core");
 const { chromium, firefox } = requirePackage("playwright-core");
 
 /** The path of a stock Firefox that replaces Chromium. Playwright drives it with WebDriver BiDi. */
-export const FIREFOX = Deno.env.get("TRILOG_FIREFOX");
+const FIREFOX = Deno.env.get("TRILOG_FIREFOX");
+
+/** Returns whether a step must be skipped because the driver cannot do it in Firefox, and reports that. */
+export function skipInFirefox(step: string): boolean {
+  const reason = `not in Firefox: ${step}`;
+  if (FIREFOX) console.log(`skipped, ${reason}`);
+  return skipIf(Boolean(FIREFOX), reason);
+}
 
 /** An expression for the number of pixels by which a page is wider than its window. */
 export const HORIZONTAL_OVERFLOW =

@@ -2,6 +2,7 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { eventually } from "../../../tools/harness/harness.ts";
+import { skipInFirefox } from "../browser.ts";
 import { createQueue, type Scene, waitForTexts } from "./scene.ts";
 
 const OFFSETS = ".browser tbody td:first-child";
@@ -56,6 +57,8 @@ export async function followLargeMessages({ page, url, api, run }: Scene): Promi
   await send([{ base64: binary.toBase64() }]);
   await waitForTexts(page, OFFSETS, numbers(52, 102).reverse());
   await page.click(".browser tr:first-child .value >> text=Open all");
+  // Playwright ignores a download that belongs to no navigation there.
+  if (skipInFirefox("the download of a value")) return;
   const download = page.waitForEvent("download");
   await page.click(".browser >> text=Download");
   assertEquals(Deno.readFileSync(await (await download).path()), binary);

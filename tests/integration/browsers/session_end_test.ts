@@ -10,7 +10,7 @@ import { findChromium } from "../../../tools/harness/programs.ts";
 import { Servers } from "../../../tools/harness/servers.ts";
 import { Client } from "../../../lib/client/mod.ts";
 import type { BrowserContext, Page } from "../../support/packages.ts";
-import { FIREFOX, launch, openPage } from "../browser.ts";
+import { launch, openPage, skipInFirefox } from "../browser.ts";
 
 const path = findChromium();
 const PASSWORD = "a-password-for-this-test";
@@ -41,7 +41,8 @@ async function signIn(page: Page, user: string): Promise<void> {
 }
 
 /** Only Chromium lets a test read its heap. */
-const SHOWN_IN = FIREFOX ? ["document"] : ["document", "heap"];
+const READS_HEAP = !skipInFirefox("the search of the heap");
+const SHOWN_IN = READS_HEAP ? ["document", "heap"] : ["document"];
 
 async function heapOf(page: Page): Promise<string> {
   const debugging = await page.context().newCDPSession(page);
@@ -54,7 +55,7 @@ async function heapOf(page: Page): Promise<string> {
 
 /** Returns the places of a tab that hold the marker. */
 async function placesWithMarker(page: Page): Promise<string[]> {
-  const heap = FIREFOX ? "" : await heapOf(page);
+  const heap = READS_HEAP ? await heapOf(page) : "";
   const stored = "JSON.stringify([localStorage, sessionStorage, history.state, location.href])";
   const places = { document: await page.content(), heap, storage: await page.evaluate(stored) };
   return Object.entries(places).filter(([, text]) => String(text).includes(MARKER))

@@ -67,8 +67,8 @@ function replaceDocument() {
   // The old document stays on the screen until the new one arrives.
   document.body.replaceChildren();
   // The route may hold a search's text or a job's id. A link that led to the form is kept.
-  if (!needsSignIn()) history.replaceState(null, "", location.pathname);
-  location.reload();
+  if (needsSignIn()) location.reload();
+  else location.replace(location.origin + location.pathname);
 }
 
 /**
