@@ -241,9 +241,13 @@ inBrowser.test("the Jobs page shows jobs as text, and retries, cancels, sends, p
   await api.sendWithRetries(`${WORKER}/done`, { job: jobs[0].job });
   await api.sendWithRetries(`${WORKER}/reject`, { job: jobs[1].job });
   await page.click("button:text-is('5 min')");
-  await page.waitForSelector(
-    ".job-chart svg[aria-label^='1 completed job and 1 failed attempt in']",
-  );
+  // Most attempts failed before the page was opened. It knows their number while the queue is new.
+  const { failed_attempts: failed } = (await api.sendWithRetries("GET /groups/senders")).counts;
+  await page.locator(".job-chart").getByRole("img", {
+    name: new RegExp(
+      `^1 completed job and (${failed} failed attempts|at least 1 failed attempt) in`,
+    ),
+  }).waitFor();
   await followDeadLetter(page, api, url);
   await sendToOneSubscription(page, api, url);
   await runDeadJobAgain(page, api);

@@ -52,7 +52,8 @@ export async function showDayOfHistory({ page, url }: Scene): Promise<void> {
   await page.click(".outages button:has-text('for 10 s')");
   await page.waitForSelector(".headline:has-text('Outage')");
   const chosenMs = Number(await page.getAttribute(".timeline svg", "aria-valuenow"));
-  assertEquals(chosenMs, moments.find(({ outageMs }) => outageMs).timeMs - 5_000);
+  const { timeMs, outageMs } = moments.find((moment) => "outageMs" in moment);
+  assertEquals(chosenMs, timeMs - outageMs / 2);
   for (
     const [key, verdict] of [
       ["ArrowRight", "Healthy"],

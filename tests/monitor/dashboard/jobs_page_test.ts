@@ -231,17 +231,20 @@ Deno.test("the chart joins the history and the page's samples, and leaves unknow
 
 Deno.test("the chart's total is never 0 if jobs have completed between the last record and the first sample", () => {
   const moments = [0, 1, 2, 3].map((minute) => ({ timeMs: minute * 60_000, behind: {}, rate: 0 }));
+  const activity = { createdMs: 0 };
   const caption = (...totals: [seconds: number, completed: number][]) => {
     const samples = totals.map(([at, completed]) => ({ atMs: at * 1_000, completed, failed: 0 }));
     const intervals = recordedIntervals(moments, { group: "mail", samples });
     const bars = barsOf(intervals, { lengthMs: 180_000, stepMs: 60_000 }, samples.at(-1)!.atMs);
-    return totalText(totalOf(bars, "completed", samples), "job");
+    return totalText(totalOf(bars, "completed", { samples, activity }), "job");
   };
   assertEquals(caption([200, 5], [202, 5]), "an unknown number of jobs");
   assertEquals(caption([200, 5], [202, 6]), "at least 1 job");
   assertEquals(caption([179, 5], [181, 7], [183, 7]), "at least 2 jobs");
   assertEquals(caption([179, 5], [181, 5], [183, 5]), "0 jobs");
   assertEquals(caption([200, 0], [202, 3]), "3 jobs");
+  activity.createdMs = 180_000;
+  assertEquals(caption([200, 5], [202, 5]), "5 jobs");
 });
 
 Deno.test("the chart draws whole jobs, and all of them, wherever an interval begins", () => {

@@ -39,6 +39,8 @@ export function expandRecords(moments) {
       states.push({ gap: "unknown", timeMs });
       continue;
     }
+    // A sample that has itself ended an outage leaves no unknown time.
+    if (last?.gap && last.timeMs === timeMs) states.pop();
     // The managers drop the oldest records, so the first ones may lack their earlier parts.
     if (before === null && !(said && servers && topics)) continue;
     const parts = { ...said && { said }, ...servers && { servers }, ...topics && { topics } };

@@ -79,11 +79,12 @@ export function recordedIntervals(moments, { group, samples }) {
 }
 
 /**
- * Returns the sum of one field of the bars. It `isExact` if all bars are known, or if it has reached
- * the queue's total. Otherwise it is a lower bound.
+ * Returns the sum of one field of the bars. It `isExact` if all bars are known, or if it is the
+ * queue's total, as for a queue that is younger than the bars. Otherwise it is a lower bound.
  */
-export function totalOf(bars, field, samples) {
+export function totalOf(bars, field, { samples, activity }) {
   const total = samples.at(-1)[field];
+  if (activity.createdMs >= bars[0].atMs) return { count: total, isExact: true };
   const sampled = total - samples.find(({ atMs }) => atMs >= bars[0].atMs)?.[field] || 0;
   const count = Math.max(sampled, bars.reduce((sum, bar) => sum + bar[field], 0));
   return { count, isExact: count >= total || bars.every(({ isKnown }) => isKnown) };
@@ -115,8 +116,8 @@ export function JobChart({ queue }) {
     ? sampledIntervals(queue.samples)
     : recordedIntervals(moments, queue);
   const bars = barsOf(intervals, range, queue.atMs);
-  const completed = totalText(totalOf(bars, "completed", queue.samples), "completed job");
-  const failed = totalText(totalOf(bars, "failed", queue.samples), "failed attempt");
+  const completed = totalText(totalOf(bars, "completed", queue), "completed job");
+  const failed = totalText(totalOf(bars, "failed", queue), "failed attempt");
   const choose = (key) => {
     localStorage.setItem("chart", key);
     setName(key);
