@@ -112,10 +112,14 @@ for (const { level, serverFlags, backupFlags } of CASES) {
           runOk(harness, build, "cluster", ...words, "--bootstrap", address);
         assert((await cluster(present, "level")).startsWith(`level ${level};`));
         await fill(await connect(harness, address));
-        const [lowered, older] = ["a", "b"].map((name) => harness.temporaryPath(name));
-        await cluster(present, "backup", lowered, "--with-data", ...backupFlags);
-        await cluster(previous, "backup", older, "--with-data");
-        assertEquals(contentOf(older), contentOf(lowered));
+        // The server may release the id of the finished job between the two backups.
+        const lowered = await eventually("two equal backups", async () => {
+          const [own, older] = ["a", "b"].map((name) => harness.temporaryPath(name));
+          await cluster(present, "backup", own, "--with-data", ...backupFlags);
+          await cluster(previous, "backup", older, "--with-data");
+          assertEquals(contentOf(older), contentOf(own));
+          return own;
+        });
         await assertRestoresInto(harness, previous, lowered);
       }, present);
     },
