@@ -330,12 +330,12 @@ const consumerCases = [
     protocol.reserveGenerationMethod,
   ]),
   cases({
-    prepare: all(createTopic, add),
+    prepare: all(createTopic, add, rewind),
     reverse: rewind,
     observe: offsets,
     inVain: [nothing, all(createTopic, add, rewind)],
   }, [`${OPERATION}reset_group`, toLatest]),
-  cases({ prepare: createTopic, reverse: add, observe: offsets }, [
+  cases({ prepare: all(createTopic, rewind), reverse: add, observe: offsets }, [
     `${OPERATION}reset_group`,
     toLatest,
   ]),
