@@ -3,7 +3,8 @@
  * partitions that are added later.
  */
 
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertRejects } from "@std/assert";
+import { TrilogError } from "../../../lib/base/errors.ts";
 import { ask, filled, TAKE, type WorkWorld } from "./work_world.ts";
 
 /** A request as a share consumer makes it. */
@@ -49,6 +50,15 @@ Deno.test("a topic that is deleted and created again is delivered from its first
   createAgain(world);
   assertEquals(await delivered(world), ["0/0"]);
   assertEquals(world.machine.group("g")!.deletedTopics, null);
+});
+
+Deno.test("a worker retries if its topic has just been created again with fewer partitions", async () => {
+  const world = filled(1, {}, 2);
+  world.missingPartition = 1;
+  const error = await assertRejects(() => ask(world, "a", TAKE), TrilogError);
+  assertEquals([error.code, error.retryable], ["unavailable", true]);
+  world.topic.pop();
+  assertEquals(await delivered(world, false), ["0/0"]);
 });
 
 Deno.test("a group whose offsets of a topic were deleted starts at the end again", async () => {

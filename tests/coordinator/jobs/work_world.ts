@@ -83,6 +83,8 @@ export class WorkWorld extends VirtualTime {
   readMs = 1;
   /** A partition whose reads fail. */
   unreadablePartition: number | null = null;
+  /** A partition that the cached metadata still lists, although it no longer exists. */
+  missingPartition: number | null = null;
   readonly warnings: string[] = [];
   /** The number of next reads that fail. */
   failingReads = 0;
@@ -154,7 +156,9 @@ export class WorkWorld extends VirtualTime {
             ),
         refreshPartitions: () => Promise.resolve(),
         offset: ({ partition }, at) =>
-          Promise.resolve(at === "latest" ? this.topic[partition].length : this.startOffset),
+          partition === this.missingPartition
+            ? Promise.reject(new TrilogError("no_such_partition", "Cannot find it: test"))
+            : Promise.resolve(at === "latest" ? this.topic[partition].length : this.startOffset),
         read: ({ partition }, offset) => this.read(partition, offset),
         lostRanges: () => Promise.resolve([]),
         readRanges: ({ partition }, ranges) => this.readRanges(partition, ranges),
