@@ -90,6 +90,12 @@ async function consume(stage: Stage): Promise<void> {
   await stage.send(ADD, topic, { text: "m" });
   const { consumer_id } = await stage.send("POST /consumer/register", topic, { topic });
   await stage.send("POST /consumer/consume", topic, { topic, consumer_id });
+  for (const offset of [1, 2]) {
+    await stage.send(ADD, topic, { text: "m" });
+    await stage.send("POST /consumer/consume", topic, { topic, consumer_id, hold: true });
+    const done = { partition: 0, offset };
+    await stage.send("POST /consumer/consume", topic, { topic, consumer_id, done });
+  }
   await stage.send("DELETE /consumer", topic, { consumer_id });
   await stage.send(protocol.joinGroupMethod, topic, joinRequest(topic, "m", [topic]));
   const beat = { member: "m", generation: 0, released: [], maxWaitMs: 0, instance: null };
