@@ -30,6 +30,9 @@ export const store = {
 /** Returns the time on the server's clock. */
 export const serverNowMs = () => Date.now() + store.offsetMs;
 
+/** Returns the time of the last update on the server's clock. */
+export const lastNewsMs = () => store.newsMs + store.offsetMs;
+
 const listeners = new Set();
 let isRedrawScheduled = false;
 

@@ -5,7 +5,7 @@
 
 import { useMemo } from "../preact.js";
 import { useResponse } from "../shared/requests.js";
-import { callApi, serverNowMs, store } from "../store.js";
+import { callApi, lastNewsMs, serverNowMs, store } from "../store.js";
 
 const POLL_INTERVAL_MS = 5_000;
 /** A record is stored about every minute, so nothing is known about a longer gap than this. */
@@ -94,7 +94,7 @@ export function useStates({ moments, majorityMs, atMs, failure }) {
   const { outage } = store.entries.get("cluster");
   const knownUntilMs = isCurrent ? nowMs : atMs;
   const recent = statesAfter(recorded.at(-1), outage, knownUntilMs, nowMs, majorityMs);
-  const lostMs = store.newsMs + store.offsetMs;
+  const lostMs = lastNewsMs();
   // An outage may have ended since the server last answered.
   const isCutOff = store.link === "lost" && recent.at(-1)?.gap === "outage";
   return [...recorded, ...recent, ...isCutOff ? [gapAfter(recent.at(-1), "unknown", lostMs)] : []];

@@ -1,7 +1,7 @@
 // This module holds the small components that several views share.
 
 import { html, useMemo, useState } from "../preact.js";
-import { serverNowMs, store } from "../store.js";
+import { lastNewsMs, serverNowMs, store } from "../store.js";
 import { jsonTokens, printable } from "../jobs/job_text.js";
 import { ago, bytesOf, counted, DELETED, duration, hexOf } from "./formatters.js";
 import { formatTimestamp } from "./times.js";
@@ -48,7 +48,7 @@ export function Badge({ state, children }) {
 
 /** Draws a chart of the last minutes, with its newest value as text. */
 export function Sparkline({ title, name, format, from }) {
-  const endMs = store.newsMs + store.offsetMs;
+  const endMs = lastNewsMs();
   const points = store.points.filter(({ atMs }) => atMs >= endMs - SPARKLINE_MS);
   const values = points.map((point) => from?.(point) ?? point[name] ?? null);
   const present = values.filter((value) => value !== null);

@@ -3,7 +3,7 @@
 
 import { html, render, useEffect, useRef, useState } from "../preact.js";
 import { bindToSession, canSignOut, signIn, signOut } from "../session.js";
-import { serverNowMs, store, useStore, watchConnection } from "../store.js";
+import { lastNewsMs, serverNowMs, store, useStore, watchConnection } from "../store.js";
 import { ActionViews, watchActions } from "./actions.js";
 import { Note, options } from "./components.js";
 import { Field } from "./dialog.js";
@@ -57,7 +57,7 @@ function gapInKnowledge() {
 export function Banner({ children }) {
   if (store.link === "lost") {
     const title = `${store.by} does not answer.`;
-    const since = dated(store.newsMs + store.offsetMs);
+    const since = dated(lastNewsMs());
     const text = ` The data below is from ${since}. This page reconnects automatically. `;
     return html`<div class="banner lost"><strong role="alert">${title}</strong>${text}${children}</div>`;
   }

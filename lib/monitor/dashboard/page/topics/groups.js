@@ -135,7 +135,6 @@ function ConsumerGroup({ name }) {
   } (increases with each membership change). Read at ${
     time(atMs)
   } from the leading manager and the partitions' leaders.</p>
-    
     ${
     members.length === 0
       ? html`<${Note} kind="empty">This group has no members.<//>`

@@ -51,7 +51,6 @@ export function Workers({ name, withPartitions = false }) {
   return html`<p class="small soft">${
     oldestAtMs === null ? "No job is open." : `The oldest open job was sent ${ago(oldestAtMs)}.`
   }</p>
-    
     ${
     workers.length === 0
       ? html`<${Note} kind="empty">There are no workers.<//>`
