@@ -40,3 +40,20 @@ Deno.test("a timer whose time has passed runs without a warning of the runtime",
   process.off("warning", collect);
   assertEquals(warnings, []);
 });
+
+Deno.test("slow periodic tasks reach a common phase without ever running late", () => {
+  const { now } = performance;
+  using restorations = new DisposableStack();
+  restorations.defer(() => performance.now = now);
+  for (const startMs of [1_000, 1_100, 1_200, 1_300, 1_400]) {
+    let nowMs = startMs;
+    performance.now = () => nowMs;
+    assertEquals(Math.round(clock.sharedDelay!(2_000)), 2_000, "a timeout keeps its length");
+    for (let count = 0; count < 4; count += 1) {
+      const delayMs = Math.round(clock.sharedDelay!(2_000, true));
+      assertEquals([1_900, 2_000].includes(delayMs), true, `${delayMs}`);
+      nowMs += delayMs;
+    }
+    assertEquals(nowMs % 500, 0);
+  }
+});

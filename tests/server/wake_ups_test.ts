@@ -8,6 +8,8 @@ import { Reconciler } from "../../lib/broker/replicas/reconciler.ts";
 import { FetchService } from "../../lib/broker/fetch/fetching.ts";
 import { LeaderWatch } from "../../lib/client/connection/leader_watch.ts";
 import { WorkGroupCoordinator } from "../../lib/coordinator/jobs/coordinator.ts";
+import { CoordinatorService } from "../../lib/coordinator/service/coordinator_service.ts";
+import { UserOffers } from "../../lib/broker/links/user_offers.ts";
 import { VirtualCluster } from "../support/virtual_cluster.ts";
 import { serversOptions } from "./virtual_servers.ts";
 
@@ -33,6 +35,8 @@ const COUNTED = {
   ticks: [Host.prototype, "tick"],
   nodeTicks: [Node.prototype, "tick"],
   replicaChecks: [Reconciler.prototype, "check"],
+  leadershipChecks: [CoordinatorService.prototype, "checkLeaderships"],
+  userChecks: [UserOffers.prototype, "check"],
   checks: [WorkGroupCoordinator.prototype, "check"],
   reads: [FetchService.prototype, "fetch"],
   calls: [LeaderWatch.prototype, "watch"],
@@ -72,6 +76,7 @@ Deno.test("an idle server ticks rarely, and takes none of its waits for a pause"
   const { host } = cluster.deployment.brokers[0].server;
   const idle = await countsDuring(cluster, () => {});
   assert(idle.ticks <= 40 && idle.nodeTicks <= 20 && idle.replicaChecks <= 20, Deno.inspect(idle));
+  assert(idle.leadershipChecks <= 15 && idle.userChecks <= 15, Deno.inspect(idle));
   const { pausedMs } = host;
   for (let waitMs = 0; waitMs < 500; waitMs += 110) {
     while (!host.idleMode.isOn) await cluster.run(10);

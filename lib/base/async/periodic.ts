@@ -24,7 +24,7 @@ export function every(
   let currentIntervalMs = 0;
   function wait(): void {
     currentIntervalMs = nextMs();
-    timer = clock.after(clock.sharedDelay?.(currentIntervalMs) ?? currentIntervalMs, tick);
+    timer = clock.after(clock.sharedDelay?.(currentIntervalMs, true) ?? currentIntervalMs, tick);
   }
   function tick(): void {
     timer = null;

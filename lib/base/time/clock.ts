@@ -38,9 +38,9 @@ export interface Clock {
   /**
    * Returns a delay close to `delayMs` that aligns periodic tasks with each other, because waking
    * the process costs more than most of these tasks. If a clock lacks this method, callers use
-   * `delayMs` unchanged.
+   * `delayMs` unchanged. With `repeats`, the delay may also be a tenth of a second shorter.
    */
-  sharedDelay?(delayMs: number): number;
+  sharedDelay?(delayMs: number, repeats?: boolean): number;
   /**
    * Returns a promise for a turn of the event loop, including its network input, if the last such
    * turn was a while ago. Otherwise it returns null, which saves an `await`. Call it in every step of

@@ -19,6 +19,11 @@ const MAX_TIMER_MS = 2 ** 31 - 1;
  * multiples of it.
  */
 const SHARED_TICK_MS = 100;
+/**
+ * Slower tasks share every fifth tick, because with phases of their own they would use all five. A task
+ * that is out of phase runs one tick early until it has reached that phase.
+ */
+const SLOW_TICK_MS = 500;
 /** A timer that is due at most this long before a shared tick fires with that tick. */
 const TICK_TOLERANCE_MS = 1;
 
@@ -34,11 +39,12 @@ export const systemClock: Clock = {
     }
     return scheduleAtTick(tickMs, run);
   },
-  sharedDelay(delayMs) {
+  sharedDelay(delayMs, repeats = false) {
     if (delayMs < SHARED_TICK_MS || delayMs % SHARED_TICK_MS !== 0) return delayMs;
     const nowMs = performance.now();
-    return Math.round((nowMs + delayMs) / SHARED_TICK_MS) * SHARED_TICK_MS - TICK_TOLERANCE_MS / 2 -
-      nowMs;
+    const tickMs = Math.round((nowMs + delayMs) / SHARED_TICK_MS) * SHARED_TICK_MS;
+    const isOutOfPhase = repeats && delayMs % SLOW_TICK_MS === 0 && tickMs % SLOW_TICK_MS !== 0;
+    return tickMs - (isOutOfPhase ? SHARED_TICK_MS : 0) - TICK_TOLERANCE_MS / 2 - nowMs;
   },
   // setTimeout(0) costs 2 ms under Deno, setImmediate 3 us.
   nextTurn(run, withInput = false) {

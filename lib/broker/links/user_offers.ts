@@ -6,7 +6,8 @@
  */
 
 import type { Clock } from "../../base/time/clock.ts";
-import { every, type PeriodicTask } from "../../base/async/periodic.ts";
+import type { PeriodicTask } from "../../base/async/periodic.ts";
+import type { IdleMode } from "../../consensus/multiraft/idle/idle_mode.ts";
 import type { Access } from "../../protocol/access/access.ts";
 import { callMethod, type Calls } from "../../protocol/calls.ts";
 import { offerUsersToBrokerMethod, offerUsersToManagerMethod } from "../../protocol/users.ts";
@@ -51,8 +52,8 @@ export class UserOffers {
 
   constructor(private readonly options: UserOffersOptions) {}
 
-  start(): void {
-    this.timer = every(this.options.clock, CHECK_INTERVAL_MS, () => this.check());
+  start(idleMode: IdleMode): void {
+    this.timer = idleMode.every(CHECK_INTERVAL_MS, () => false, () => this.check());
   }
 
   stop(): void {

@@ -4,6 +4,7 @@ import { type Clock, withWallTime } from "../../base/time/clock.ts";
 import type { Logger } from "../../base/logging/logger.ts";
 import { compactionOf } from "../../protocol/topics/compaction.ts";
 import { backdatedCommands } from "../../consensus/multiraft/time/backdated_entries.ts";
+import type { IdleMode } from "../../consensus/multiraft/idle/idle_mode.ts";
 import type { Call } from "../../consensus/net/rpc.ts";
 import type { Access } from "../../protocol/access/access.ts";
 import type { PartitionRequest } from "../../client/connection/access.ts";
@@ -36,6 +37,7 @@ import { valueTransport } from "../workflows/values/value_transport.ts";
 
 export interface CoordinatorServiceOptions {
   readonly clock: Clock;
+  readonly idleMode: IdleMode;
   readonly logger: Logger;
   readonly marks?: Marks | undefined;
   readonly access: Access;
