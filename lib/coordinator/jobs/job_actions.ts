@@ -65,7 +65,8 @@ export function applyAction(
         (state === expected.state && spanValueOf(jobs) === expected.stamp);
       if (state === null || !isAsExpected) continue;
       const kind = action === "cancel" ? "cancel" : RETRY_KINDS[state];
-      if (kind === undefined) continue;
+      // A replacement would go on waiting for the job with its id, so a retry changes nothing.
+      if (kind === undefined || (jobs.isAwaiting && action === "retry")) continue;
       const record = records.get(sharePartition, jobs.from);
       if (kind === "revive" && lifetimeOf(record).isCleanedUp) {
         counts.cleanedUp += 1;

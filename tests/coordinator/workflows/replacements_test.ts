@@ -68,6 +68,11 @@ Deno.test("the job, the page and explain name the cancelled job, which force the
       assertStringIncludes(findings[0].text, `1 job until the cancelled job ${old.address}`);
       assertEquals((await versions()).postponed, 0);
     }
+    assertEquals((await orders.get(next.address)).readyAtMs, null);
+    assertEquals([await orders.retry(next.address), await orders.retry({ state: "delayed" })], [
+      0,
+      0,
+    ]);
     assertEquals([effects, (await orders.get(old.address)).obstacle], [[], undefined]);
     await orders.cancel(old.address, { force: true });
     await next.result();

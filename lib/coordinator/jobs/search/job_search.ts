@@ -204,10 +204,11 @@ export function describeJob(
   const job = table.at(offset);
   if (job === null || job.state === "finished") return null;
   const obstacle = obstacleOf?.(sharePartition, offset) ?? null;
-  const state = visibleStateOf({ ...job, isAwaiting: obstacle?.awaits !== undefined }, nowMs)!;
+  const isAwaiting = obstacle?.awaits !== undefined;
+  const state = visibleStateOf({ ...job, isAwaiting }, nowMs)!;
   const { dueAtMs, diedAtMs, priority, attempts } = job;
   const run = state === "running" ? runOf?.(number, offset) : null;
-  const hasDueTime = state === "ready" || state === "delayed" ||
+  const hasDueTime = state === "ready" || (state === "delayed" && !isAwaiting) ||
     (state === "suspended" && dueAtMs < MAX_JOB_TIME_MS);
   return {
     topic,

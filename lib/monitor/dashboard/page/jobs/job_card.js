@@ -36,7 +36,8 @@ export function JobCard({ job, abilities, showsState, isOpen, toggle }) {
   const maySend = sendableTopics.includes(job.address.split("/")[0]);
   const mayRepair = state === "dead" && mayConsume;
   const { lifetime = null } = timeline ?? {};
-  const mayRetry = mayConsume && state in RETRY_LABELS && !lifetime?.cleaned_up;
+  const mayRetry = mayConsume && state in RETRY_LABELS && !lifetime?.cleaned_up &&
+    !job.obstacle?.awaits;
   const mayRerun = mayRepair && maySend && !limits?.isDebounced && !lifetime?.restarts;
   const effects = repairEffects({ hasSteps, isChild: PARENT_HEADER in (job.headers ?? {}) });
   const sentenceOn = (label) => label in effects ? `${label} ${effects[label]}` : undefined;
