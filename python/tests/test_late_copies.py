@@ -85,6 +85,12 @@ def test_attempts_share_their_id_and_are_retries_once_one_may_have_an_effect(que
     assert len({one.headers[ID] for one in wire.sent}) == 1
 
 
+def test_a_refusal_by_a_stopping_server_leaves_the_count_certain(queue, wire):
+    wire.script = [refusal(503, "shutting_down")]
+    assert queue.retry(state="dead") == 0
+    assert [one.headers[RETRY] for one in wire.sent] == ["false"] * 2
+
+
 def test_a_change_gets_a_new_id_after_its_queue_has_been_created_again(server, queue, name):
     with trilog.Client(server.address) as other:
         other.queue(name).delete()

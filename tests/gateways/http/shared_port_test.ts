@@ -48,6 +48,14 @@ Deno.test("HTTP and our own protocol share a port", async () => {
   assertEquals(await client.call(node.address, "echo", 1, { deadlineMs: 5_000 }), 1);
 });
 
+Deno.test("after HTTP has stopped, a shared port says that it executes no request", async () => {
+  await using door = nodeWithHttp();
+  await door.server.close();
+  const response = await fetch(`http://${door.node.address}/a`, { method: "POST", body: "x" });
+  assertEquals([response.status, (await response.json()).code], [503, "shutting_down"]);
+  assertEquals(door.seen, []);
+});
+
 Deno.test("a refusal at entry skips the body, and keeps the connection and its order", async () => {
   await using door = nodeWithHttp();
   using socket = await Deno.connect(parseAddress(door.node.address));

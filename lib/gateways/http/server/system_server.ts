@@ -30,6 +30,7 @@ import {
   type HttpRequest,
   type HttpResponse,
   mayHaveLargeBody,
+  requestError,
   type RequestHead,
   unreadableRequestError,
 } from "../message.ts";
@@ -369,9 +370,13 @@ export class HttpServer {
       : this.readInTurn(declaredBytes, readBody, releases, disconnected.signal);
     awaitedLater(body);
     const startMs = clock.monotonicMs();
+    // A shared port accepts connections until the process ends. The handler may already be closed,
+    // and its failure would not tell the client that nothing was executed.
+    const arrivedClosing = this.closing;
     const answer = async () => {
       try {
         const bytes = await body;
+        if (arrivedClosing) throw requestError("shutting_down", "the server is shutting down");
         const isSlow = head.headers["trilog-sent-at"] !== undefined &&
           clock.monotonicMs() - startMs > SLOW_UPLOAD_MS;
         const answer = await this.options.handle(requestOf(request, head, bytes, {
