@@ -4,7 +4,7 @@
  */
 
 import { maxRecordBytes, recordsAsStored } from "../../protocol/batch/batch_reader.ts";
-import { type PartitionOffsets } from "../../protocol/mod.ts";
+import { offsetsWithoutJumps, type PartitionOffsets } from "../../protocol/mod.ts";
 import { BatchReader, notOnDiskError } from "./fetching.ts";
 import type { ServedPartition } from "../served_partition.ts";
 
@@ -77,6 +77,18 @@ async function firstMessageIn(
 export function hasNoGaps({ machine }: ServedPartition): boolean {
   const { compactedBatches, transactions, backups, startOffset } = machine;
   return compactedBatches.isEmpty && !transactions.hasAborted && backups.sparseTo <= startOffset;
+}
+
+/**
+ * Returns how many deleted messages a consumer has missed by skipping offsets before `reached`. If
+ * the partition has gaps, those offsets may never have held messages, so none is reported.
+ */
+export function missedMessages(
+  partition: ServedPartition,
+  reached: number,
+  skipped: number,
+): number {
+  return hasNoGaps(partition) ? offsetsWithoutJumps(reached - skipped, reached) : 0;
 }
 
 /** Returns the partition's offset range for consumers, which ends at the first open transaction. */

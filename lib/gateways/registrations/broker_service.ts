@@ -4,7 +4,7 @@
  */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { hasNoGaps, readableFrom } from "../../broker/fetch/readable_offsets.ts";
+import { missedMessages, readableFrom } from "../../broker/fetch/readable_offsets.ts";
 import {
   confirmMethod,
   consumerPositionMethod,
@@ -67,9 +67,8 @@ export const dequeue: CommittedOffsetHandler<typeof dequeueMethod> = async (
   );
   if (partition.budget.isExhausted) await partition.budget.waitForCapacity();
   const value = offset === null ? null : dequeuedValue(partition, offset);
-  // If the partition has gaps, skipped offsets may never have held messages, so they are not
-  // reported.
-  return { offset, value, skipped: hasNoGaps(partition) ? skipped : 0 };
+  const reached = offset ?? partition.machine.stableOffset;
+  return { offset, value, skipped: missedMessages(partition, reached, skipped) };
 };
 
 const consumerPosition: CommittedOffsetHandler<typeof consumerPositionMethod> = async (

@@ -4,7 +4,7 @@
  */
 
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
-import { hasNoGaps, rangeForDequeue } from "../../broker/fetch/readable_offsets.ts";
+import { missedMessages, rangeForDequeue } from "../../broker/fetch/readable_offsets.ts";
 import type {
   CommittedOffsetHandler,
   CommittedOffsets,
@@ -30,7 +30,7 @@ export const hold: CommittedOffsetHandler<typeof holdMethod> = async (
   if (offset === null) return { offset, value: null, skipped: 0 };
   if (partition.budget.isExhausted) await partition.budget.waitForCapacity();
   const value = heldValue(partition, offset);
-  return { offset, value, skipped: hasNoGaps(partition) ? offset - next : 0 };
+  return { offset, value, skipped: missedMessages(partition, offset, offset - next) };
 };
 
 export const confirm: CommittedOffsetHandler<typeof confirmMethod> = async (

@@ -3,11 +3,12 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { SERVED_LEVEL } from "../../../lib/base/levels.ts";
 import { limits } from "../../../lib/base/limits.ts";
+import { resetGroup } from "../../../lib/client/consumer/group_offsets.ts";
 import { kafkaError } from "../../../lib/gateways/kafka/wire/error_codes.ts";
 import { readSummary } from "../../../lib/cli/backup/restore_summary.ts";
 import * as protocol from "../../../lib/protocol/mod.ts";
 import { readBatchHeader } from "../../../lib/protocol/batch/batch_header.ts";
-import { request } from "../../../lib/verify/sim/deployment/http.ts";
+import { request, streamOf } from "../../../lib/verify/sim/deployment/http.ts";
 import { RawKafkaClient } from "../../gateways/kafka/client.ts";
 import { ONE_SERVER, World } from "../../support/backup_world.ts";
 
@@ -105,6 +106,61 @@ Deno.test("every way to create a partition after a restore begins it in the rest
   await http(world, "POST /producer/produce", { topic: "b", producer_id, message: "m" });
   const consumed = await http(world, `GET /consumer/consume?topic=b&consumer_id=${consumer_id}`);
   assertEquals(consumed.message, "m");
+});
+
+Deno.test("a registered consumer does not count the jump of a restore as skipped", async () => {
+  const world = await World.start(10, WITH_HTTP);
+  await world.createTopic("t");
+  await world.produce("t", "a");
+  const file = await world.backUp();
+  await world.burn();
+  await world.restore(file);
+  const consumers = [];
+  for (const query of ["", "&hold=true"]) {
+    const { consumer_id } = await http(world, "POST /consumer/register", { topic: "t" });
+    const line = `GET /consumer/consume?topic=t&consumer_id=${consumer_id}`;
+    assertEquals((await http(world, line)).message, "a");
+    consumers.push(line + query);
+  }
+  const { message, skipped } = await http(world, consumers[0]);
+  assertEquals([message, skipped], [null, undefined]);
+  await world.produce("t", "b");
+  for (const line of consumers) {
+    const { message, skipped } = await http(world, line);
+    assertEquals([message, skipped], ["b", undefined]);
+  }
+});
+
+Deno.test("an event stream reports a gap only if it had read beyond the backup", async () => {
+  const world = await restoredWorld();
+  await world.createTopic("late");
+  const [{ address }] = world.cluster.deployment.brokers;
+  const gapsFrom = async (topic: string, offset: number) => {
+    const open = (headers) =>
+      streamOf(world.newProgram(), address, `GET /topics/${topic}/stream`, headers);
+    let text = "";
+    for await (const part of open({})) if (/id: .*\n/.test(text += part.text)) break;
+    const id = text.match(/id: (.*)/)[1].replace(String(world.jumped(1)), String(offset));
+    text = "";
+    for await (const part of open({ "last-event-id": id })) {
+      if ((text += part.text).includes('"x"')) break;
+    }
+    assertStringIncludes(text, '"x"');
+    return [...text.matchAll(/event: skipped\ndata: (.*)/g)].map(([, gap]) => JSON.parse(gap).from);
+  };
+  for (const topic of ["late", "saved"]) {
+    await world.produce(topic, "x");
+    assertEquals(await world.settle(gapsFrom(topic, 0)), []);
+    assertEquals(await world.settle(gapsFrom(topic, 2)), [2]);
+  }
+});
+
+Deno.test("a group can be reset to offset 0 of a stream that began after a restore", async () => {
+  const world = await restoredWorld();
+  await world.createTopic("late");
+  await world.produce("late", "x");
+  const reset = resetGroup(world.client, "g", "late", { kind: "offset", offset: 0 });
+  assertEquals(await world.settle(reset), [{ partition: 0, offset: world.jumped(0) }]);
 });
 
 Deno.test("new streams begin at 0 after a rehearsal, after --only and at level 9", async () => {

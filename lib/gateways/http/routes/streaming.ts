@@ -13,7 +13,7 @@ import { sleep } from "../../../base/time/clock.ts";
 import { toTrilogError } from "../../../base/errors.ts";
 import { type Fetched, PartitionReader } from "../../../client/consumer/partition_reader.ts";
 import { PartitionReads } from "../../../client/consumer/partition_reads.ts";
-import type { TopicMetadata } from "../../../protocol/mod.ts";
+import { type LostRange, offsetsWithoutJumps, type TopicMetadata } from "../../../protocol/mod.ts";
 import { EVENT_STREAM_HEADERS } from "./event_stream.ts";
 import { type ApiClient, type Exchange, topicOf } from "../exchange.ts";
 import { failureEvent, type HttpResponse } from "../message.ts";
@@ -82,6 +82,8 @@ type FetchResult = { readonly reader: PartitionReader; readonly fetched: Fetched
 class TopicEvents {
   /** The fetch that is in flight, by partition. */
   private readonly fetches = new Map<number, Promise<FetchResult>>();
+  /** The ranges that the last fetch has found to be lost, by partition. */
+  private readonly losses = new Map<number, LostRange[]>();
   private readonly ended = new AbortController();
   private readonly signal: AbortSignal;
 
@@ -132,6 +134,8 @@ class TopicEvents {
         signal,
         maxWaitMs: LONG_POLL_MS,
         maxBytes: MAX_FETCH_BYTES,
+        onLoss: (from: number, to: number) =>
+          this.losses.getOrInsert(partition, []).push({ from, to }),
       };
       this.fetch(
         new PartitionReader(client, name, partition, { ...options, onBehind: "earliest" }),
@@ -159,14 +163,18 @@ class TopicEvents {
     const from = cursor.offsets.get(partition) ?? 0;
     const to = reader.offset;
     cursor.offsets.set(partition, to);
+    const skipped = this.losses.get(partition)?.splice(0) ?? [];
+    // The jump of a restore skips no message.
+    const isBehind = startOffset > from && offsetsWithoutJumps(from, to) > 0;
+    if (records.length === 0 && skipped.length === 0 && isBehind) skipped.push({ from, to });
     this.fetch(reader);
+    const gaps = skipped.map((range) =>
+      `event: skipped\ndata: ${JSON.stringify({ partition, ...range })}\n`
+    );
     const data = records.map((record) =>
       `data: ${JSON.stringify({ partition, ...recordFields(record) })}\n`
     );
-    if (data.length > 0) return data.join("\n") + idField(cursor);
-    if (to === from) return ":\n\n";
-    if (to < from || startOffset <= from) return idField(cursor);
-    return `event: skipped\ndata: ${JSON.stringify({ partition, from, to })}\n${idField(cursor)}`;
+    return to === from ? ":\n\n" : [...gaps, ...data].join("\n") + idField(cursor);
   }
 }
 
