@@ -13,7 +13,10 @@ import { printable } from "./job_text.js";
 /** The button of a retry, in which `%` stands for the selection, and its effect, by state. */
 export const BULK_RETRIES = {
   dead: { label: "Retry %", effect: "They become ready at once." },
-  delayed: { label: "Run % now", effect: "They become ready at once." },
+  delayed: {
+    label: "Run % now",
+    effect: "They become ready at once, unless they wait for a cancelled job with the same id.",
+  },
   suspended: {
     label: "Replay %",
     effect: "Their handlers run again, and they go on waiting unless the code has changed.",
@@ -24,7 +27,7 @@ export const BULK_RETRIES = {
 export const SKIP_REPORTED = "skip reported";
 
 export function SkipReportedChoice() {
-  const text = "Leave out the children whose parents already know that they failed.";
+  const text = "Leave out any child job whose parent already knows that it failed.";
   return html`<${Choice} name=${SKIP_REPORTED} isChosen>${text}<//>`;
 }
 

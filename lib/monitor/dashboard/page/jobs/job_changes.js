@@ -42,7 +42,8 @@ export async function retryJob(job) {
 export const MAY_WAIT = ["running", "suspended"];
 
 export function ForceChoice() {
-  const text = "Do not wait for handlers and children. Messages at the end may then overtake them.";
+  const text = "Cancel with force: do not wait for handlers and children. Messages at the end " +
+    "may then overtake them.";
   return html`<${Choice} name="force">${text}<//>`;
 }
 
@@ -67,7 +68,8 @@ export function CancelDialog({ job, hasSteps, openChildren }) {
     openChildren > 0 && `This also cancels ${counted(openChildren, "child", "children")}.`,
   ];
   const freeing = id !== null &&
-    `Free the id ${printable(id)}. Otherwise a new job with this id is dropped as a duplicate.`;
+    `Free the id ${printable(id)} if this job still holds it. Otherwise a new job with this id ` +
+      "is dropped as a duplicate.";
   return html`
     <${Dialog} title=${`Cancel job ${address}?`} action="Cancel the job" isDestructive
       submit=${cancel}>

@@ -96,7 +96,9 @@ function progressOf({ messages, pending, failed, partitions, share }) {
   const found = `${formatInteger(messages.length)} found`;
   const all = counted(partitions, "partition");
   if (left === 0) return `${found} in ${partitions === 1 ? "the only partition" : `all ${all}`}`;
-  const part = share > 0 ? `, and ${Math.floor(100 * share)} % of the next` : "";
+  const percent = `${Math.floor(100 * share)} %`;
+  if (left === partitions) return `${found} so far, in ${percent} of the first of ${all}`;
+  const part = share > 0 ? `, and ${percent} of the next` : "";
   return `${found} so far, in ${formatInteger(partitions - left)} of ${all}${part}`;
 }
 
