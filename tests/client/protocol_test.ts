@@ -81,7 +81,15 @@ const samples: readonly Sample[] = [
   sample(createTopicMethod, { requestId: "r", name: "logs", partitions: 3, settings }, changed),
   sample(
     alterTopicMethod,
-    { requestId: "r", name: "logs", partitions: null, retentionBytes: 0, retentionMs: null },
+    {
+      requestId: "r",
+      name: "logs",
+      partitions: null,
+      retentionBytes: 0,
+      retentionMs: null,
+      movesIds: true,
+      protectsJobs: true,
+    },
     changed,
   ),
   sample(
@@ -89,7 +97,7 @@ const samples: readonly Sample[] = [
     { requestId: "r", topic: "logs", partition: 2, brokers: ["b1", "b2"] },
     changed,
   ),
-  sample(deleteTopicMethod, { requestId: "r", name: "logs" }, changed),
+  sample(deleteTopicMethod, { requestId: "r", name: "logs", protectsJobs: true }, changed),
   sample(
     registerBrokerMethod,
     {
