@@ -221,12 +221,17 @@ Deno.test("the chart joins the history and the page's samples, and leaves unknow
   ];
   const samples = [[290, 0], [300, 7], [310, 9]]
     .map(([seconds, completed]) => ({ atMs: seconds * 1_000, completed, failed: 0 }));
-  const intervals = recordedIntervals(moments, { group: "mail", samples });
-  const bars = barsOf(intervals, { lengthMs: 360_000, stepMs: 60_000 }, 310_000);
-  assertEquals(
-    bars.map(({ isKnown, completed, failed }) => isKnown ? [completed, failed] : null),
-    [[50, 5], [50, 5], [0, 0], null, [7, 0], [2, 0]],
-  );
+  const barsSince = (createdMs: number) => {
+    const intervals = recordedIntervals(moments, {
+      group: "mail",
+      samples,
+      activity: { createdMs },
+    });
+    return barsOf(intervals, { lengthMs: 360_000, stepMs: 60_000 }, 310_000)
+      .map(({ isKnown, completed, failed }) => isKnown ? [completed, failed] : null);
+  };
+  assertEquals(barsSince(0), [[50, 5], [50, 5], [0, 0], null, [7, 0], [2, 0]]);
+  assertEquals(barsSince(70_000).slice(0, 2), [[0, 0], [100, 10]]);
 });
 
 Deno.test("the chart's total is never 0 if jobs have completed between the last record and the first sample", () => {
@@ -234,7 +239,7 @@ Deno.test("the chart's total is never 0 if jobs have completed between the last 
   const activity = { createdMs: 0 };
   const caption = (...totals: [seconds: number, completed: number][]) => {
     const samples = totals.map(([at, completed]) => ({ atMs: at * 1_000, completed, failed: 0 }));
-    const intervals = recordedIntervals(moments, { group: "mail", samples });
+    const intervals = recordedIntervals(moments, { group: "mail", samples, activity });
     const bars = barsOf(intervals, { lengthMs: 180_000, stepMs: 60_000 }, samples.at(-1)!.atMs);
     return totalText(totalOf(bars, "completed", { samples, activity }), "job");
   };

@@ -146,7 +146,9 @@ function ServerAtTime({ id, moment: [state, leaderCount, repairCount, leadsManag
 }
 
 function Figures({ rate, groups }) {
-  return html`<p class="small soft">${rate !== null && `${formatCompact(rate)} messages/s.`}${
+  return html`<p class="small soft">${
+    rate !== null && `${formatCompact(rate)} messages/s on average over about a minute.`
+  }${
     groups.map(({ group, topic, forMs }) =>
       html`<span key=${`${group} ${topic}`}>${" "}<a href=${linkTo("groups", group)}>${
         groupLabel(group)

@@ -62,13 +62,19 @@ export function sampledIntervals(samples) {
  * unless the record has `moreJobs`. That field means that some groups did not fit into the
  * record or were not measured, so the activity of an omitted group is unknown.
  */
-export function recordedIntervals(moments, { group, samples }) {
+export function recordedIntervals(moments, { group, samples, activity }) {
   const measured = moments.filter(({ behind }) => behind !== undefined);
   const recorded = measured.slice(1).flatMap(({ timeMs, rate, jobs = {}, moreJobs }, at) => {
     const isListed = Object.hasOwn(jobs, group);
     if (rate === undefined || (moreJobs && !isListed)) return [];
     const [completed, failed] = isListed ? jobs[group] : [0, 0];
-    return [{ fromMs: measured[at].timeMs, untilMs: timeMs, completed, failed }];
+    const fromMs = measured[at].timeMs;
+    // A new queue's jobs must not be spread over the time before its creation.
+    const isNew = activity.createdMs > fromMs && activity.createdMs < timeMs;
+    const interval = { fromMs, untilMs: timeMs, completed, failed };
+    if (!isNew) return [interval];
+    const before = { fromMs, untilMs: activity.createdMs, completed: 0, failed: 0 };
+    return [before, { ...interval, fromMs: activity.createdMs }];
   });
   const lastMs = recorded.at(-1)?.untilMs ?? 0;
   // The record may have counted the jobs of an interval that began before it.
