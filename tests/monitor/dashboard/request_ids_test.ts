@@ -5,7 +5,7 @@ import { utf8 } from "../../../lib/base/encoding/bytes.ts";
 import { OPERATIONS } from "../../../lib/monitor/dashboard/operations.ts";
 import { sendChange } from "../../../lib/monitor/dashboard/page/shared/request_ids.js";
 import { Access } from "../../../lib/protocol/access/access.ts";
-import { groupProgress } from "../../../lib/client/consumer/group_offsets.ts";
+import { groupProgress, resetGroup } from "../../../lib/client/consumer/group_offsets.ts";
 import { describeGroupMethod } from "../../../lib/protocol/mod.ts";
 import { ClusterApi } from "../../../lib/server/cluster_api.ts";
 import { stall, stallInsideHandler } from "../../support/stalls.ts";
@@ -49,6 +49,7 @@ Deno.test("each operation honours its request id, and is dropped after a stall",
   });
   await cluster.settle(cluster.createTopic("t"));
   await cluster.settle(client.enqueue("t", "a"));
+  await cluster.settle(resetGroup(client, "g", "t", { kind: "earliest" }));
   const { brokers, topics } = await cluster.settle(client.refresh());
   const { replicas } = topics.find(({ name }) => name === "t")!.partitions[0];
   const [a, b, c] = replicas.map((one) => brokers.find(({ replicaId }) => replicaId === one)!.id);
