@@ -126,15 +126,22 @@ export const getJobMethod = readMethod(
 );
 
 /** The jobs at the offsets [from, to), and the state in which the caller has seen them. */
-export const expectedJobs = t.record({
+export interface ExpectedJobs {
+  readonly sharePartition: number;
+  readonly from: number;
+  readonly to: number;
+  /** The expected state, or null to change the jobs whatever their state and stamp are. */
+  readonly state: typeof JOB_STATES[number] | null;
+  readonly stamp: number;
+}
+// The type is explicit, because the declarations of the npm package cannot infer it.
+export const expectedJobs: t.Codec<ExpectedJobs> = t.record({
   sharePartition: t.whole,
   from: t.whole,
   to: t.whole,
-  /** The expected state, or null to change the jobs whatever their state and stamp are. */
   state: t.nullable(jobState),
   stamp: t.whole,
 });
-export type ExpectedJobs = t.Decoded<typeof expectedJobs>;
 
 /** Returns the next jobs for a bulk action. `next` is null on the last page. */
 export const selectJobsMethod = readMethod(
