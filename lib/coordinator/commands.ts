@@ -8,6 +8,7 @@
 
 import * as t from "../base/encoding/codec.ts";
 import { TrilogError } from "../base/errors.ts";
+import { STORED_STARTS_LEVEL } from "../base/levels.ts";
 import {
   DEBOUNCE_LEVEL,
   JOB_ERRORS_LEVEL,
@@ -27,6 +28,7 @@ import { moveTask } from "../protocol/sqs/sqs.ts";
 import { stepsPage } from "../protocol/backups/step_backups.ts";
 import { decision, ended, producer } from "../protocol/transactions.ts";
 import { resetPartition, savedSharePartition, workSettings } from "../protocol/jobs/work.ts";
+import { entryKeyStarts } from "./jobs/limits/key_start_table.ts";
 import { passedGroup } from "./jobs/limits/passed_rates.ts";
 import { servedReceive } from "./sqs_queues/recent_receives.ts";
 import { entryFailures } from "./jobs/failures/failure_batch.ts";
@@ -93,6 +95,7 @@ const commandTypes = {
     served: t.since(LOST_DELIVERIES_LEVEL, t.nullable(t.list(servedRequest)), null),
     /** A list replaces the stored one. */
     orphans: t.since(LOST_DELIVERIES_LEVEL, t.nullable(storedOrphans), null),
+    keyStarts: t.since(STORED_STARTS_LEVEL, entryKeyStarts, null),
   }),
   /** Restores the errors of jobs from a backup. It requires feature level 3. */
   restore_failures: defineCommand(110, { sharePartition: t.whole, page: failurePage }),

@@ -73,6 +73,7 @@ import {
   SNAPSHOT_VERSION,
   snapshotParts,
 } from "./snapshot_format.ts";
+import { KeyStartTable, storedKeyStarts } from "./jobs/limits/key_start_table.ts";
 import { StartTable, storedStarts } from "./jobs/limits/start_table.ts";
 import type { PassedRates } from "./jobs/limits/passed_rates.ts";
 import { formerQuietEndOf } from "./jobs/quiet_times.ts";
@@ -102,6 +103,7 @@ export class GroupMachine implements StateMachine {
   orphans: StoredOrphans = [];
   outcomes = new OutcomeTable();
   starts = new StartTable();
+  keyStarts = new KeyStartTable();
   readonly servedRequests = new ServedRequests((number) => this.sharePartitions.get(number));
   readonly recentReceives = new RecentReceives();
   readonly details: DetailsBuffer;
@@ -281,6 +283,7 @@ export class GroupMachine implements StateMachine {
       orphans: this.orphans.length > 0 ? this.orphans : null,
       outcomes: this.outcomes.store(),
       starts: this.starts.store(),
+      keyStarts: this.keyStarts.store(),
     };
     return snapshotParts(pack([SNAPSHOT_VERSION, storedState.encode(state)]), this);
   }
@@ -332,6 +335,7 @@ export class GroupMachine implements StateMachine {
     this.orphans = stored.orphans ?? [];
     this.outcomes = new OutcomeTable(stored.outcomes);
     this.starts = new StartTable(stored.starts);
+    this.keyStarts = new KeyStartTable(stored.keyStarts);
     this.onMembersChanged();
     this.groups = new Map();
     this.sharePartitions = new Map();
@@ -515,6 +519,7 @@ export class GroupMachine implements StateMachine {
         }
         this.groups.delete(command.group);
         this.starts.forget(command.group);
+        this.keyStarts.forget(command.group);
         this.outbox.dropped.delete(command.group);
         return;
       case "forget": {
@@ -807,6 +812,7 @@ const state = t.record({
   orphans: t.since(LOST_DELIVERIES_LEVEL, t.nullable(storedOrphans), null),
   outcomes: t.since(LATE_COPIES_LEVEL, storedOutcomes, null),
   starts: t.since(STORED_STARTS_LEVEL, storedStarts, null),
+  keyStarts: t.since(STORED_STARTS_LEVEL, storedKeyStarts, null),
 });
 const storedState = t.extended(state, { fields: 4, added: [null] });
 

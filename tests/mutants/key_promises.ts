@@ -33,6 +33,15 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     breaks: "A key that is briefly without jobs gets its whole rate again.",
   },
   {
+    name: "new-leader-forgets-starts-of-keys",
+    file: KEYS,
+    find: "this.unstoredStarts.push(hashOfKey(key.name));",
+    put: "",
+    breaks: "After a crash, a key starts twice as many jobs as its rate allows.",
+    killers: ["tests/coordinator/jobs/rate_handover_slow_test.ts"],
+    filter: "across crashes",
+  },
+  {
     name: "served-key-keeps-its-turn",
     file: KEYS,
     find: "line.turn = this.lastTurn;",

@@ -28,6 +28,7 @@ import {
   applyWrite,
   prolongWaits,
 } from "../workflows/step_writes.ts";
+import type { KeyStartTable } from "./limits/key_start_table.ts";
 import type { StartTable } from "./limits/start_table.ts";
 import { maySupersede } from "./superseding.ts";
 import { type Change, type ChangeKind, decodeChanges } from "./table/changes.ts";
@@ -42,6 +43,7 @@ import { applySignal, applyTransfer } from "../workflows/signal_writes.ts";
 
 export interface WorkState extends StepState, RecordedState {
   readonly starts: StartTable;
+  readonly keyStarts: KeyStartTable;
   /** Called with each change that an entry causes without naming it. It must not change the state. */
   onDerivedChange(sharePartition: number, change: Change): void;
 }
@@ -80,6 +82,7 @@ export class WorkEntry implements StepContext, ChangeContext {
       if (this.level < STORED_STARTS_LEVEL) continue;
       state.starts.record(state.group(owner.group)!, decoded, this.timeMs);
     }
+    this.recordKeyStarts();
     if (steps !== null) this.applyAfterChanges(steps);
     if (state.records.isEmpty) return;
     for (const number of [...state.records.sharePartitions()].sort((left, right) => left - right)) {
@@ -107,6 +110,15 @@ export class WorkEntry implements StepContext, ChangeContext {
   messagesOf(sharePartition: number, offset: number, delivery: number): readonly SentMessage[] {
     if (this.sent === null) return [];
     return this.sent.get(`${sharePartition}/${offset}/${delivery}`) ?? [];
+  }
+
+  private recordKeyStarts(): void {
+    const { state, timeMs } = this;
+    state.keyStarts.expire(timeMs);
+    for (const { group: name, hashes } of this.command.keyStarts ?? []) {
+      const group = state.group(name);
+      if (group !== undefined) state.keyStarts.record(group, hashes, timeMs);
+    }
   }
 
   private applyChanges(owner: SharePartition, changes: readonly Change[]): void {

@@ -1,4 +1,4 @@
-/** These tests check that planned changes of the coordinator give no rate a new allowance. */
+/** These tests check that changes of the coordinator give no rate a new allowance. */
 
 import { assert, assertEquals } from "@std/assert";
 import { coordinatorPartitionOf } from "../../../lib/client/connection/coordinators.ts";
@@ -22,6 +22,10 @@ async function restart({ world, coordinatorOf }) {
   world.cluster.deployment.crash(machine, "kill", 100);
 }
 
+function crash({ world, coordinatorOf }) {
+  world.cluster.deployment.crash(coordinatorOf("q"), "kill", 100);
+}
+
 async function startQueue({ client, wait }, settings, jobs) {
   const queue = client.queue("q", settings);
   const starts: number[] = [];
@@ -36,6 +40,8 @@ for (
   const [name, settings, change, brokers] of [
     ["a key's rate holds across transfers", { perKey: { rate } }, transfer, 3],
     ["a queue's rate holds across transfers", { rate }, transfer, 3],
+    ["a key's rate holds across crashes", { perKey: { rate } }, crash, 3],
+    ["a key's rate holds across crashes of the only broker", { perKey: { rate } }, crash, 1],
     ["a key's rate holds across clean restarts", { perKey: { rate } }, restart, 3],
     [
       "a key's rate holds across clean restarts of the only broker",

@@ -1,12 +1,13 @@
 /** This module holds the keys of all groups of a coordinator that have the setting `perKey`. */
 
-import type { GroupMachine } from "../../machine.ts";
+import { STORED_STARTS_LEVEL } from "../../../base/levels.ts";
+import type { CoordinatorLeadership } from "../../leadership.ts";
+import type { EntryKeyStarts, KeySlot } from "../limits/key_start_table.ts";
 import type { WorkGroup } from "../table/work_group.ts";
 import { GroupKeys, type GroupKeysOptions } from "./group_keys.ts";
 
-export interface FairGroupsOptions extends GroupKeysOptions {
-  readonly machine: GroupMachine;
-}
+export interface FairGroupsOptions
+  extends GroupKeysOptions, Pick<CoordinatorLeadership, "machine" | "logTimeMs" | "level"> {}
 
 export function isFair({ settings }: WorkGroup): boolean {
   return Boolean(settings.perKey) && !settings.ordered;
@@ -24,7 +25,21 @@ export class FairGroups {
   /** Returns the keys of a group, or null if it does not have the setting. */
   of(group: WorkGroup): GroupKeys | null {
     if (!isFair(group)) return null;
-    return this.groups.getOrInsertComputed(group.name, () => new GroupKeys(this.options));
+    return this.groups.getOrInsertComputed(group.name, (name) => {
+      const keys = new GroupKeys(this.options, this.storedSlots(name));
+      // A key gets its earlier starts when it is listed, which can precede the first round.
+      keys.prepare(group.settings.perKey!);
+      return keys;
+    });
+  }
+
+  /** Returns the starts since the last call, for the entry that delivers their jobs. */
+  takeStarts(): EntryKeyStarts {
+    const starts = [];
+    for (const [group, { unstoredStarts }] of this.groups) {
+      if (unstoredStarts.length > 0) starts.push({ group, hashes: unstoredStarts.splice(0) });
+    }
+    return starts.length > 0 && this.options.level() >= STORED_STARTS_LEVEL ? starts : null;
   }
 
   /** Forgets expired rate counters, and the groups that have lost the setting. */
@@ -43,5 +58,13 @@ export class FairGroups {
 
   stop(): void {
     for (const group of this.groups.keys()) this.forget(group);
+  }
+
+  /** Returns the stored starts of a group's keys, in monotonic time. */
+  private storedSlots(group: string): KeySlot[] {
+    const { clock, machine, logTimeMs } = this.options;
+    return machine.keyStarts.of(group).map(({ lastMs, counts }) => (
+      { lastMs: clock.monotonicMs() - Math.max(0, logTimeMs() - lastMs), counts }
+    ));
   }
 }

@@ -8,6 +8,7 @@ import { BinaryHeap } from "@std/data-structures/binary-heap";
 import type { Clock, Timer } from "../../../base/time/clock.ts";
 import type { PerKeySetting } from "../../../protocol/jobs/work_features.ts";
 import type { OffsetMap } from "../dispatch/offset_map.ts";
+import { hashOfKey, type KeySlot } from "../limits/key_start_table.ts";
 import { type Rate, RateLimit, type Starts } from "../limits/rate_limit.ts";
 import type { KeyName } from "./key_names.ts";
 import { KeyState, Line, type LineQueue, type Place } from "./line.ts";
@@ -36,6 +37,8 @@ export class GroupKeys {
   bytes = 0;
   /** The number of share partitions whose lines add their jobs to these keys. */
   partitionCount = 0;
+  /** The hash of the key of each start that no entry has named yet. */
+  readonly unstoredStarts: number[] = [];
   private readonly keys = new Map<KeyName, KeyState>();
   /** The keys that have a rate counter, in the order of `startedAtMs`. */
   private readonly rated = new Set<KeyState>();
@@ -53,7 +56,8 @@ export class GroupKeys {
   private lastTurn = 0;
   private lastSequence = 0;
 
-  constructor(private readonly options: GroupKeysOptions) {}
+  /** `earlierSlots` has the starts under earlier leaders, oldest first. */
+  constructor(private readonly options: GroupKeysOptions, private earlierSlots: KeySlot[]) {}
 
   all(): IteratorObject<KeyState> {
     return this.keys.values();
@@ -151,6 +155,7 @@ export class GroupKeys {
     key.rate ??= new RateLimit(this.rate.rateLimit, nowMs);
     key.rate.available(this.rate, nowMs);
     key.rate.spend(this.rate, 1, nowMs);
+    this.unstoredStarts.push(hashOfKey(key.name));
     this.recordCounter(key, nowMs);
   }
 
@@ -214,6 +219,7 @@ export class GroupKeys {
     const nowMs = this.options.clock.monotonicMs();
     this.changeShared((shared) => shared.expire(nowMs));
     const startedByMs = nowMs - (this.rate?.ratePeriodMs ?? 0);
+    this.earlierSlots = this.earlierSlots.filter(({ lastMs }) => lastMs > startedByMs);
     for (const key of this.rated) {
       if (key.startedAtMs > startedByMs) return;
       this.removeCounter(key);
@@ -257,6 +263,13 @@ export class GroupKeys {
     const key = new KeyState(name);
     if (name === null || this.rate === null) return key;
     const starts = this.shared!.startsOf(name);
+    if (this.earlierSlots.length > 0) {
+      const hash = hashOfKey(name);
+      for (const { lastMs, counts } of this.earlierSlots) {
+        if (counts.has(hash)) starts.push({ lastMs, count: counts.get(hash)! });
+      }
+      starts.sort((left, right) => left.lastMs - right.lastMs);
+    }
     if (starts.length === 0) return key;
     key.rate = RateLimit.after(starts, this.rate.rateLimit, this.options.clock.monotonicMs());
     return key;

@@ -90,7 +90,7 @@ function perKeyConflict({ perKey, ordered }: WorkSettings): Text | null {
   if (rate.periodMs === 0) return "the period of a rate must be longer than 0";
   if (rate.periodMs <= MAX_KEY_RATE_PERIOD_MS) return null;
   return "the period of the rate for each key is at most " +
-    `${formatDuration(MAX_KEY_RATE_PERIOD_MS)}, because its counters are reset after a failover`;
+    `${formatDuration(MAX_KEY_RATE_PERIOD_MS)}, because its counters are kept in memory`;
 }
 
 function debounceConflict({ debounce, ordered }: WorkSettings): Text | null {

@@ -15,7 +15,7 @@ export interface RateHandoverOptions
 }
 
 /** The next leader must receive the entry within one election timeout, or the transfer fails. */
-export const MAX_PASSED_BYTES: number = 256 * 1024;
+const MAX_PASSED_BYTES = 256 * 1024;
 /** A transfer that follows another within this time repeats it. */
 const REPETITION_MS = 60_000;
 // These are estimates of the encoded sizes.

@@ -18,6 +18,10 @@ export const storedStarts = t.nullable(t.list(t.record({
 })));
 type StoredStarts = t.Decoded<typeof storedStarts>;
 
+export function slotOf(timeMs: number, periodMs: number): number {
+  return Math.floor(timeMs / Math.ceil(periodMs / SLOTS));
+}
+
 export class StartTable {
   /** The slots of each group, oldest first, in log time. */
   private readonly groups: Map<string, Starts[]>;
@@ -39,9 +43,10 @@ export class StartTable {
     const { ratePeriodMs } = settings;
     const slots = this.groups.getOrInsert(name, []);
     while (slots.length > 0 && slots[0].lastMs + ratePeriodMs <= timeMs) slots.shift();
-    const slotOf = (atMs: number) => Math.floor(atMs / Math.ceil(ratePeriodMs / SLOTS));
     const last = slots.at(-1);
-    if (last !== undefined && slotOf(last.lastMs) === slotOf(timeMs)) count += slots.pop()!.count;
+    if (last && slotOf(last.lastMs, ratePeriodMs) === slotOf(timeMs, ratePeriodMs)) {
+      count += slots.pop()!.count;
+    }
     slots.push({ lastMs: timeMs, count });
   }
 

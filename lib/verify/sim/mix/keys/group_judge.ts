@@ -14,6 +14,7 @@ import type { Plan } from "../plan.ts";
 import { Bursts } from "./bursts.ts";
 import { DELIVERY_KINDS, type GroupView, type JobView } from "./group_view.ts";
 import { KeyLimits } from "./key_limits.ts";
+import type { KeyStarts } from "./key_starts.ts";
 import { Turns } from "./turns.ts";
 import type { ExcuseName } from "../excuses.ts";
 
@@ -63,6 +64,7 @@ export class GroupJudge {
     private readonly world: JudgeContext,
     private readonly leadership: Leadership,
     readonly view: GroupView,
+    private readonly starts: KeyStarts,
   ) {
     this.limits = new KeyLimits(world.judge, leadership.coordinator, view);
     for (
@@ -70,6 +72,7 @@ export class GroupJudge {
     ) {
       this.limits.recordInheritedCounter(new TextDecoder().decode(key), this.nowMs);
     }
+    this.limits.recordStoredStarts(leadership.options.machine.keyStarts.of(view.name), this.nowMs);
     this.turns = new Turns(world.judge);
     this.bursts = new Bursts(world.judge, view);
   }
@@ -95,6 +98,12 @@ export class GroupJudge {
     }
     const checks = [
       perKey && this.limits.judgeRound(perKey, changes, deliveries, nowMs),
+      perKey &&
+      this.starts.judgeRound(
+        perKey,
+        deliveries.flatMap(({ job }) => job.message?.key ?? []),
+        round.level,
+      ),
       this.bursts.judgeRound({
         setting: debounce,
         changes,
@@ -164,6 +173,7 @@ export class GroupJudge {
     if (debounce && this.wasDebounced === false) this.bursts.recordBacklog();
     this.wasDebounced = Boolean(debounce);
     this.limits.onSettingsChanged();
+    this.starts.followSettings(text);
     this.reset();
   }
 

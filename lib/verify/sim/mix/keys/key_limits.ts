@@ -1,6 +1,9 @@
 /** This module judges the concurrency and the rate of each key of one group, in one leadership. */
 
 import type { WorkGroupCoordinator } from "../../../../coordinator/jobs/coordinator.ts";
+import { utf8 } from "../../../../base/encoding/bytes.ts";
+import { keyNameOf } from "../../../../coordinator/jobs/keys/key_names.ts";
+import { hashOfKey, type KeySlot } from "../../../../coordinator/jobs/limits/key_start_table.ts";
 import type { PerKeySetting } from "../../../../protocol/jobs/work_features.ts";
 import type { Judge } from "../judge.ts";
 import type { ChangedJob, GroupView, JobView } from "./group_view.ts";
@@ -24,6 +27,8 @@ export class KeyLimits {
   private readonly starts = new Map<string, number[]>();
   /** The time of the last proposed delivery, which may have used the rate even if it has failed. */
   private readonly lastStartMs = new Map<string, number>();
+  /** For the hash of each key that has started under an earlier leader, the time of the takeover. */
+  private readonly inheritedMs = new Map<number, number>();
   private cancelledRuns: CancelledRun[] = [];
   /** The time until which a cancelled job without a key may count as running. */
   private keylessRunEndMs = -Infinity;
@@ -37,6 +42,12 @@ export class KeyLimits {
 
   recordInheritedCounter(key: string, nowMs: number): void {
     this.lastStartMs.set(key, nowMs);
+  }
+
+  recordStoredStarts(slots: readonly KeySlot[], nowMs: number): void {
+    for (const { counts } of slots) {
+      for (const hash of counts.keys()) this.inheritedMs.set(hash, nowMs);
+    }
   }
 
   /** A counter need not outlast a change of its limit. */
@@ -62,7 +73,8 @@ export class KeyLimits {
   /** Returns whether the rate certainly lets a job of a key start. */
   hasRateLeft(key: string | null, { rate }: PerKeySetting, nowMs: number): boolean {
     if (key === null || rate === null) return true;
-    const idleMs = nowMs - (this.lastStartMs.get(key) ?? -Infinity);
+    const inheritedMs = () => this.inheritedMs.get(hashOfKey(keyNameOf(utf8(key))!));
+    const idleMs = nowMs - (this.lastStartMs.get(key) ?? inheritedMs() ?? -Infinity);
     return !this.judge.tolerates(idleMs - rate.periodMs, rate.periodMs * RATE_SLACK);
   }
 

@@ -15,6 +15,7 @@ import type { Call } from "../history.ts";
 import type { Session } from "../session.ts";
 import { GroupJudge, type JudgeContext, type KeyCounts, type Leadership } from "./group_judge.ts";
 import { GroupView, ReadMessages } from "./group_view.ts";
+import { KeyStarts } from "./key_starts.ts";
 import type { Clock } from "../../../../base/time/clock.ts";
 
 const CHECK_INTERVAL_MS = 250;
@@ -32,7 +33,7 @@ interface Watched {
 }
 
 export class KeyWatch {
-  private readonly groups = new Set<string>();
+  private readonly groups = new Map<string, KeyStarts>();
   private readonly messages = new ReadMessages();
   /** The addresses of the jobs whose supersession any leader has proposed. */
   private readonly superseded = new Set<string>();
@@ -44,7 +45,7 @@ export class KeyWatch {
   /** Judges a group from now on. It must be called before the servers start. */
   add(group: string): void {
     const { world } = this;
-    this.groups.add(group);
+    this.groups.set(group, new KeyStarts(world, group));
     if (this.groups.size > 1) return;
     world.deployment.wrapMessages = (source, clock) => this.tap(source, clock);
     world.deployment.observeRounds = (...given) => this.observe(...given);
@@ -100,12 +101,15 @@ export class KeyWatch {
       lastSlowReadMs: this.slowReads.get(options.messages)!,
     };
     const byGroup = new Map<string, GroupJudge>();
-    const views = [...this.groups].map((name) =>
+    const views = [...this.groups.keys()].map((name) =>
       new GroupView(options.machine, this.messages, name)
     );
     const judges = () =>
       views.filter(({ group, name }) => group !== undefined || byGroup.has(name)).map((view) =>
-        byGroup.getOrInsertComputed(view.name, () => new GroupJudge(this.world, leadership, view))
+        byGroup.getOrInsertComputed(
+          view.name,
+          () => new GroupJudge(this.world, leadership, view, this.groups.get(view.name)!),
+        )
       );
     this.leaderships.push({ isOver: () => !process.alive || options.isOver(), judges });
     return (round) => {
