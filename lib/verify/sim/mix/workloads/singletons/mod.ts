@@ -7,6 +7,9 @@ import { actionsOf, type Workload } from "../../workload.ts";
 import { type Addition, type Settings, SINGLETONS } from "./ledger.ts";
 import { RunningSingletons } from "./running.ts";
 
+/** A partition that is full of ids would rightly refuse the probe. */
+const MIN_JOB_IDS = 256;
+
 const action = actionsOf<Settings, RunningSingletons>();
 
 function drawAddition(random: Prng): Addition {
@@ -54,6 +57,7 @@ export const singletons: Workload<Settings, RunningSingletons> = {
   plan(random, draft) {
     const partitions = random.pick([1, 2]);
     draft.topic({ name: SINGLETONS, partitions, untilDone: true });
+    draft.raiseLimit("jobIds", MIN_JOB_IDS);
     return { partitions, isOrdered: random.chance(0.25) };
   },
   describe: ({ partitions, isOrdered }) =>
