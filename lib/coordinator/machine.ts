@@ -103,7 +103,7 @@ export class GroupMachine implements StateMachine {
   orphans: StoredOrphans = [];
   outcomes = new OutcomeTable();
   starts = new StartTable();
-  keyStarts = new KeyStartTable();
+  keyStarts = new KeyStartTable((name) => this.group(name));
   readonly servedRequests = new ServedRequests((number) => this.sharePartitions.get(number));
   readonly recentReceives = new RecentReceives();
   readonly details: DetailsBuffer;
@@ -335,7 +335,7 @@ export class GroupMachine implements StateMachine {
     this.orphans = stored.orphans ?? [];
     this.outcomes = new OutcomeTable(stored.outcomes);
     this.starts = new StartTable(stored.starts);
-    this.keyStarts = new KeyStartTable(stored.keyStarts);
+    this.keyStarts = new KeyStartTable((name) => this.group(name), stored.keyStarts);
     this.onMembersChanged();
     this.groups = new Map();
     this.sharePartitions = new Map();

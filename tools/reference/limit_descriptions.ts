@@ -19,7 +19,7 @@ import { MAX_ID_LENGTH } from "../../lib/coordinator/transactions/transaction_se
 import { ID_EXPIRY_MS } from "../../lib/coordinator/transactions/machine.ts";
 import { BURST_BYTES, MAX_BURSTS_BYTES } from "../../lib/coordinator/jobs/dispatch/debouncer.ts";
 import { MAX_LATE_BYTES, MAX_LATE_JOBS } from "../../lib/coordinator/jobs/dispatch/late_keys.ts";
-import { MAX_KEY_COUNTS } from "../../lib/coordinator/jobs/limits/key_start_table.ts";
+import { MAX_KEY_COUNTS, WIDE_SLOTS } from "../../lib/coordinator/jobs/limits/key_start_table.ts";
 import { MAX_ERROR_BYTES } from "../../lib/coordinator/jobs/failures/failure_batch.ts";
 import { MAX_ATTEMPTS_PER_JOB } from "../../lib/coordinator/jobs/failures/failure_log.ts";
 import { MIN_LEASE_MS } from "../../lib/coordinator/jobs/limits/group_settings.ts";
@@ -270,9 +270,9 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
     ],
     [
       "Recent starts of keys that a coordinator leaves to the next one",
-      `${
+      `those of ${count(MAX_KEY_COUNTS / WIDE_SLOTS)} busy keys, or of ${
         count(MAX_KEY_COUNTS)
-      } counts, of which a key takes at most 100 in each period of its rate`,
+      } with one start each`,
       "A failover forgets the oldest starts of the queue that has most, so its keys can exceed their rate once.",
     ],
     ["Stored error of an attempt", size(MAX_ERROR_BYTES), "The text is shortened."],

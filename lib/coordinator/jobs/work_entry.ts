@@ -82,7 +82,7 @@ export class WorkEntry implements StepContext, ChangeContext {
       if (this.level < STORED_STARTS_LEVEL) continue;
       state.starts.record(state.group(owner.group)!, decoded, this.timeMs);
     }
-    this.recordKeyStarts();
+    state.keyStarts.apply(this.command.keyStarts, this.timeMs);
     if (steps !== null) this.applyAfterChanges(steps);
     if (state.records.isEmpty) return;
     for (const number of [...state.records.sharePartitions()].sort((left, right) => left - right)) {
@@ -110,15 +110,6 @@ export class WorkEntry implements StepContext, ChangeContext {
   messagesOf(sharePartition: number, offset: number, delivery: number): readonly SentMessage[] {
     if (this.sent === null) return [];
     return this.sent.get(`${sharePartition}/${offset}/${delivery}`) ?? [];
-  }
-
-  private recordKeyStarts(): void {
-    const { state, timeMs } = this;
-    state.keyStarts.expire(timeMs);
-    for (const { group: name, hashes } of this.command.keyStarts ?? []) {
-      const group = state.group(name);
-      if (group !== undefined) state.keyStarts.record(group, hashes, timeMs);
-    }
   }
 
   private applyChanges(owner: SharePartition, changes: readonly Change[]): void {

@@ -11,6 +11,10 @@ import { slotOf } from "./start_table.ts";
 
 /** The table has at most this many counts. A key takes one for each slot in which it has started. */
 export const MAX_KEY_COUNTS = 50_000;
+/** In a full table, slots grow to this many times their usual length, or a third of a period. */
+const MAX_WIDTH = 32;
+/** One period overlaps this many of the widest slots. */
+export const WIDE_SLOTS = 5;
 
 /** The hash of the key of each start. */
 export const entryKeyStarts = t.nullable(t.list(t.record({
@@ -21,12 +25,8 @@ export type EntryKeyStarts = t.Decoded<typeof entryKeyStarts>;
 
 export const storedKeyStarts = t.nullable(t.list(t.record({
   group: t.name,
-  slots: t.list(t.record({
-    lastMs: t.whole,
-    untilMs: t.whole,
-    hashes: t.list(t.whole),
-    counts: t.list(t.whole),
-  })),
+  width: t.whole,
+  slots: t.list(t.record({ lastMs: t.whole, hashes: t.list(t.whole), counts: t.list(t.whole) })),
 })));
 type StoredKeyStarts = t.Decoded<typeof storedKeyStarts>;
 
@@ -37,53 +37,55 @@ export interface KeySlot {
   readonly counts: Map<number, number>;
 }
 
-/** A slot has its own end, so that it also expires if its group starts no further job. */
-type ExpiringSlot = KeySlot & { readonly untilMs: number };
+interface GroupSlots {
+  /** The length of a slot, as a multiple of the usual one. */
+  width: number;
+  /** The oldest slot is first. */
+  readonly slots: KeySlot[];
+}
 
 /** Two keys with the same hash are charged with each other's starts, so neither exceeds its rate. */
 export function hashOfKey(name: string): number {
   return xxHash32(keyOfName(name)!) >>> 0;
 }
 
+/** All times are log times. */
 export class KeyStartTable {
-  /** The slots of each group, oldest first, in log time. */
-  private readonly groups = new Map<string, ExpiringSlot[]>();
+  private readonly groups = new Map<string, GroupSlots>();
   private size = 0;
 
-  constructor(stored: StoredKeyStarts = null) {
-    for (const { group, slots } of stored ?? []) {
-      const decoded = slots.map(({ hashes, counts, ...times }) => (
-        { ...times, counts: new Map(hashes.map((hash, at) => [hash, counts[at]])) }
+  constructor(
+    private readonly groupOf: (name: string) => WorkGroup | undefined,
+    stored: StoredKeyStarts = null,
+  ) {
+    for (const { group, width, slots: storedSlots } of stored ?? []) {
+      const slots = storedSlots.map(({ lastMs, hashes, counts }) => (
+        { lastMs, counts: new Map(hashes.map((hash, at) => [hash, counts[at]])) }
       ));
-      this.groups.set(group, decoded);
-      this.size += sizeOf(decoded);
+      this.groups.set(group, { width, slots });
+      this.size += sizeOf(slots);
     }
   }
 
   /** Returns a copy, because later entries add the starts that their leader counts by itself. */
   of(group: string): KeySlot[] {
-    return (this.groups.get(group) ?? [])
+    return (this.groups.get(group)?.slots ?? [])
       .map(({ lastMs, counts }) => ({ lastMs, counts: new Map(counts) }));
   }
 
-  record({ name, settings }: WorkGroup, hashes: readonly number[], timeMs: number): void {
-    const periodMs = settings.perKey?.rate?.periodMs;
-    if (periodMs === undefined || hashes.length === 0) return;
-    const slots = this.groups.getOrInsert(name, []);
-    const last = slots.at(-1);
-    const isSameSlot = last && slotOf(last.lastMs, periodMs) === slotOf(timeMs, periodMs);
-    const counts = isSameSlot ? slots.pop()!.counts : new Map<number, number>();
-    this.size -= counts.size;
-    for (const hash of hashes) counts.set(hash, (counts.get(hash) ?? 0) + 1);
-    this.size += counts.size;
-    slots.push({ lastMs: timeMs, untilMs: timeMs + periodMs, counts });
-    while (this.size > MAX_KEY_COUNTS) this.dropFromLargest();
-  }
-
-  expire(timeMs: number): void {
-    for (const [group, slots] of this.groups) {
-      while (slots.length > 0 && slots[0].untilMs <= timeMs) this.dropOldest(group);
+  /** Is called for every round, so that the starts of an idle group also expire. */
+  apply(starts: EntryKeyStarts, timeMs: number): void {
+    for (const [group, { slots }] of this.groups) {
+      const startedByMs = timeMs - this.periodOf(group);
+      while (slots.length > 0 && slots[0].lastMs <= startedByMs) this.dropOldest(group);
     }
+    for (const { group, hashes } of starts ?? []) {
+      if (this.periodOf(group) === 0) continue;
+      const counts = new Map<number, number>();
+      for (const hash of hashes) counts.set(hash, (counts.get(hash) ?? 0) + 1);
+      this.append(group, { lastMs: timeMs, counts });
+    }
+    while (this.size > MAX_KEY_COUNTS) this.shrink(this.largestGroup());
   }
 
   forget(group: string): void {
@@ -92,23 +94,57 @@ export class KeyStartTable {
 
   store(): StoredKeyStarts {
     if (this.groups.size === 0) return null;
-    return [...this.groups.keys()].sort().map((group) => ({
-      group,
-      slots: this.groups.get(group)!.map(({ counts, ...times }) => (
-        { ...times, hashes: [...counts.keys()], counts: [...counts.values()] }
-      )),
-    }));
+    return [...this.groups.keys()].sort().map((group) => {
+      const { width, slots } = this.groups.get(group)!;
+      const stored = slots.map(({ lastMs, counts }) => (
+        { lastMs, hashes: [...counts.keys()], counts: [...counts.values()] }
+      ));
+      return { group, width, slots: stored };
+    });
+  }
+
+  private periodOf(group: string): number {
+    return this.groupOf(group)?.settings.perKey?.rate?.periodMs ?? 0;
+  }
+
+  /** Adds starts to the newest slot, or begins the next one with them. */
+  private append(group: string, added: KeySlot): void {
+    const { width, slots } = this.groups.getOrInsert(group, { width: 1, slots: [] });
+    const numberOf = ({ lastMs }: KeySlot) =>
+      Math.floor(slotOf(lastMs, this.periodOf(group)) / width);
+    const isSameSlot = slots.length > 0 && numberOf(slots.at(-1)!) === numberOf(added);
+    const counts = isSameSlot ? slots.pop()!.counts : new Map<number, number>();
+    this.size -= counts.size;
+    for (const [hash, count] of added.counts) counts.set(hash, (counts.get(hash) ?? 0) + count);
+    this.size += counts.size;
+    slots.push({ lastMs: added.lastMs, counts });
   }
 
   /** A queue with very many keys must not displace the counts of its neighbours. */
-  private dropFromLargest(): void {
-    const sizes = [...this.groups.keys()].sort()
-      .map((group) => ({ group, size: sizeOf(this.groups.get(group)!) }));
-    this.dropOldest(sizes.reduce((most, one) => one.size > most.size ? one : most).group);
+  private largestGroup(): string {
+    return [...this.groups.keys()].sort()
+      .map((group) => ({ group, size: sizeOf(this.groups.get(group)!.slots) }))
+      .reduce((most, one) => one.size > most.size ? one : most).group;
+  }
+
+  /** Wider slots only make starts count for longer, so dropping the oldest starts comes last. */
+  private shrink(group: string): void {
+    const own = this.groups.get(group)!;
+    if (own.width < MAX_WIDTH) {
+      own.width *= 2;
+      this.size -= sizeOf(own.slots);
+      for (const slot of own.slots.splice(0)) this.append(group, slot);
+      return;
+    }
+    const { counts } = own.slots[0];
+    const excess = this.size - MAX_KEY_COUNTS;
+    if (excess >= counts.size) return this.dropOldest(group);
+    for (const hash of counts.keys().take(excess)) counts.delete(hash);
+    this.size -= excess;
   }
 
   private dropOldest(group: string): void {
-    const slots = this.groups.get(group)!;
+    const { slots } = this.groups.get(group)!;
     this.size -= slots.shift()!.counts.size;
     if (slots.length === 0) this.groups.delete(group);
   }
