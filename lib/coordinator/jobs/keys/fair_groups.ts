@@ -1,6 +1,7 @@
 /** This module holds the keys of all groups of a coordinator that have the setting `perKey`. */
 
 import { STORED_STARTS_LEVEL } from "../../../base/levels.ts";
+import type { MonotonicMs } from "../../../base/time/time_kinds.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
 import type { EntryKeyStarts, KeySlot } from "../limits/key_start_table.ts";
 import type { WorkGroup } from "../table/work_group.ts";
@@ -61,7 +62,7 @@ export class FairGroups {
   }
 
   /** Returns the stored starts of a group's keys, in monotonic time. */
-  private storedSlots(group: string): KeySlot[] {
+  private storedSlots(group: string): KeySlot<MonotonicMs>[] {
     const { clock, machine, logTimeMs } = this.options;
     return machine.keyStarts.of(group).map(({ lastMs, counts }) => (
       { lastMs: clock.monotonicMs() - Math.max(0, logTimeMs() - lastMs), counts }

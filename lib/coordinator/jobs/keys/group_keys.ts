@@ -6,6 +6,7 @@
 
 import { BinaryHeap } from "@std/data-structures/binary-heap";
 import type { Clock, Timer } from "../../../base/time/clock.ts";
+import type { MonotonicMs } from "../../../base/time/time_kinds.ts";
 import type { PerKeySetting } from "../../../protocol/jobs/work_features.ts";
 import type { OffsetMap } from "../dispatch/offset_map.ts";
 import { hashOfKey, type KeySlot } from "../limits/key_start_table.ts";
@@ -57,7 +58,10 @@ export class GroupKeys {
   private lastSequence = 0;
 
   /** `earlierSlots` has the starts under earlier leaders, oldest first. */
-  constructor(private readonly options: GroupKeysOptions, private earlierSlots: KeySlot[]) {}
+  constructor(
+    private readonly options: GroupKeysOptions,
+    private earlierSlots: KeySlot<MonotonicMs>[],
+  ) {}
 
   all(): IteratorObject<KeyState> {
     return this.keys.values();

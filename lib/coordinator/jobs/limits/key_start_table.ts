@@ -4,6 +4,7 @@
  */
 
 import * as t from "../../../base/encoding/codec.ts";
+import type { LogMs } from "../../../base/time/time_kinds.ts";
 import { xxHash32 } from "../../../protocol/batch/xxhash32.ts";
 import { keyOfName } from "../keys/key_names.ts";
 import type { WorkGroup } from "../table/work_group.ts";
@@ -30,9 +31,9 @@ export const storedKeyStarts = t.nullable(t.list(t.record({
 })));
 type StoredKeyStarts = t.Decoded<typeof storedKeyStarts>;
 
-export interface KeySlot {
+export interface KeySlot<Time extends number = LogMs> {
   /** The time of the last start. */
-  readonly lastMs: number;
+  readonly lastMs: Time;
   /** The number of starts for each hash. */
   readonly counts: Map<number, number>;
 }
@@ -49,7 +50,6 @@ export function hashOfKey(name: string): number {
   return xxHash32(keyOfName(name)!) >>> 0;
 }
 
-/** All times are log times. */
 export class KeyStartTable {
   private readonly groups = new Map<string, GroupSlots>();
   private size = 0;
@@ -74,7 +74,7 @@ export class KeyStartTable {
   }
 
   /** Is called for every round, so that the starts of an idle group also expire. */
-  apply(starts: EntryKeyStarts, timeMs: number): void {
+  apply(starts: EntryKeyStarts, timeMs: LogMs): void {
     for (const [group, { slots }] of this.groups) {
       const startedByMs = timeMs - this.periodOf(group);
       while (slots.length > 0 && slots[0].lastMs <= startedByMs) this.dropOldest(group);
