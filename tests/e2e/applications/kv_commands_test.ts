@@ -102,10 +102,10 @@ threeNodes.test(
   "a watcher sees every change of its prefix in order, even across a leader change",
   async (cluster, harness) => {
     const leader = await cluster.leader();
-    await cluster.sendOk(cluster.names, "set", "a0", "before");
+    const { revision } = await cluster.sendOk(cluster.names, "set", "a0", "before");
     const addresses = cluster.addresses();
     const words = ["kv", "--connect", addresses, "--json", "--", "watch", "a"];
-    const watcher = harness.start(...words, "--after", "1", "--max", "7");
+    const watcher = harness.start(...words, "--after", String(revision), "--max", "7");
     await cluster.sendOk(cluster.names, "set", "a1", "x");
     await cluster.sendOk(cluster.names, "set", "b", "not mine");
     await cluster.sendOk(cluster.names, "delete", "a0");
@@ -144,7 +144,7 @@ processes.test("incompatible flags are a usage error", async (harness) => {
   const server = [...node, "--data", harness.temporaryPath("k1")];
   const refused = async (expected: string, ...words: string[]) =>
     assertFails(await harness.run(words), 2, expected);
-  await refused("--id is missing", "kv");
+  await refused("--id and --peers are missing", "kv", "--listen", "127.0.0.1:0");
   await refused("--lease needs --reads lease", ...server, "--lease", "1s");
   await refused(
     "at least twice --raft-heartbeat",

@@ -22,7 +22,7 @@ await page.waitForSelector(".tabs .completed .count:text-is('1')");
 
 await page.click(".tabs .suspended");
 await page.waitForSelector(".job:has-text('waits for 1 child'):has-text('unknown carrier')");
-await page.waitForSelector(".child-progress:has-text('children done, 1 dead')");
+await page.waitForSelector(".child-progress:has-text('0 of 1 child done, 1 dead')");
 await assertAccessible(page, "parents with dead children");
 await choose("Retry dead children");
 await page.waitForSelector(".tabs .completed .count:text-is('2')");
