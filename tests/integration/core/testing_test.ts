@@ -57,7 +57,7 @@ const { Client, PermanentError, TrilogError } = require("trilog");
 const { runJob, startServer } = require("trilog/testing");
 const { readdirSync } = require("node:fs");
 (async () => {
-  const queue = Client.unconnected({ bootstrap: ["127.0.0.1:1"] }).queue("q", { steps: true });
+  const queue = Client.unconnected({ bootstrap: ["127.0.0.1:1"], token: "" }).queue("q", { steps: true });
   const [error] = (await runJob(queue, (job) => job.step("", () => 1))).errors;
   const { errors } = await runJob(queue, () => {
     throw new PermanentError(String(error instanceof TrilogError));

@@ -117,12 +117,12 @@ withNamespaces.test("a StatefulSet's servers find each other when their names re
   assertEquals(await pods.isReady(0), false);
   pods.resolve();
   await pods.allReady();
+  assertEquals(await pods.client(["cluster", "open"]), "the cluster is open\n");
   // A pod is ready before its broker has registered.
   await eventually("three brokers", async () => {
     const { brokers } = JSON.parse(await pods.client(["cluster", "status", "--json"]));
     return brokers.length === PODS.length;
   });
-  assertEquals(await pods.client(["cluster", "open"]), "the cluster is open\n");
   await pods.client(["topic", "create", "t"]);
   await pods.client(["produce", "t"], "kept\n");
   await servers[1].kill();
