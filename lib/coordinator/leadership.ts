@@ -11,7 +11,7 @@ import type { ClusterTime } from "../consensus/multiraft/time/cluster_time.ts";
 import { type CoordinatorCommand, encodeCommand } from "./commands.ts";
 import type { GroupMachine } from "./machine.ts";
 import type { Marks } from "../base/marks.ts";
-import type { LogMs } from "../base/time/time_kinds.ts";
+import type { LogMs, MonotonicMs } from "../base/time/time_kinds.ts";
 import type { LeaderLimits } from "../base/server_limits.ts";
 import { type Text } from "../base/text/sentence.ts";
 
@@ -38,6 +38,14 @@ export interface CoordinatorLeadership {
   readonly time: ClusterTime;
   /** Replicates a command and returns the state machine's response. */
   readonly propose: (command: Uint8Array) => Promise<{ response: Packable }>;
+}
+
+/** Returns the time on this leader's clock at which an entry was written, and never a future one. */
+export function monotonicTimeOf(
+  { clock, logTimeMs }: Pick<CoordinatorLeadership, "clock" | "logTimeMs">,
+  timeMs: LogMs,
+): MonotonicMs {
+  return clock.monotonicMs() - Math.max(0, logTimeMs() - timeMs);
 }
 
 export function leaderLimitsOf(

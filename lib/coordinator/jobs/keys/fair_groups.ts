@@ -2,7 +2,7 @@
 
 import { STORED_STARTS_LEVEL } from "../../../base/levels.ts";
 import type { MonotonicMs } from "../../../base/time/time_kinds.ts";
-import type { CoordinatorLeadership } from "../../leadership.ts";
+import { type CoordinatorLeadership, monotonicTimeOf } from "../../leadership.ts";
 import type { EntryKeyStarts, KeySlot } from "../limits/key_start_table.ts";
 import type { WorkGroup } from "../table/work_group.ts";
 import { GroupKeys, type GroupKeysOptions } from "./group_keys.ts";
@@ -63,9 +63,8 @@ export class FairGroups {
 
   /** Returns the stored starts of a group's keys, in monotonic time. */
   private storedSlots(group: string): KeySlot<MonotonicMs>[] {
-    const { clock, machine, logTimeMs } = this.options;
-    return machine.keyStarts.of(group).map(({ lastMs, counts }) => (
-      { lastMs: clock.monotonicMs() - Math.max(0, logTimeMs() - lastMs), counts }
+    return this.options.machine.keyStarts.of(group).map(({ lastMs, counts }) => (
+      { lastMs: monotonicTimeOf(this.options, lastMs), counts }
     ));
   }
 }

@@ -7,7 +7,7 @@
 import { STORED_STARTS_LEVEL } from "../../../base/levels.ts";
 import type { Timer } from "../../../base/time/clock.ts";
 import type { Delivery, WorkSettings } from "../../../protocol/jobs/work.ts";
-import type { CoordinatorLeadership } from "../../leadership.ts";
+import { type CoordinatorLeadership, monotonicTimeOf } from "../../leadership.ts";
 import type { WorkGroup } from "../table/work_group.ts";
 import { classesOf } from "../table/job_states.ts";
 import type { LeasedJob, Worker } from "../dispatch/workers.ts";
@@ -107,11 +107,11 @@ export class GroupLimits {
   }
 
   private storedRate({ name, settings: { rateLimit, ratePeriodMs } }: WorkGroup): RateLimit {
-    const { nowMs, options: { machine, level, logTimeMs } } = this;
+    const { nowMs, options: { machine, level } } = this;
     // Without stored starts, the previous coordinator may just have spent all tokens.
     if (level() < STORED_STARTS_LEVEL) return new RateLimit(0, nowMs);
     const starts = machine.starts.of(name)
-      .map(({ lastMs, count }) => ({ lastMs: nowMs - Math.max(0, logTimeMs() - lastMs), count }))
+      .map(({ lastMs, count }) => ({ lastMs: monotonicTimeOf(this.options, lastMs), count }))
       .filter(({ lastMs }) => lastMs + ratePeriodMs > nowMs);
     const tokens = starts.reduce((left, { count }) => left - count, rateLimit);
     return RateLimit.after(starts, Math.max(0, tokens), nowMs);

@@ -1,6 +1,6 @@
 /** This module carries the rate counters of groups and keys across a planned change of leader. */
 
-import type { CoordinatorLeadership } from "../../leadership.ts";
+import { type CoordinatorLeadership, monotonicTimeOf } from "../../leadership.ts";
 import type { WorkGroup } from "../table/work_group.ts";
 import type { FairGroups } from "../keys/fair_groups.ts";
 import { keyNameOf, keyOfName } from "../keys/key_names.ts";
@@ -30,10 +30,10 @@ export class RateHandover {
 
   /** Continues the counters of the previous leader, if it has passed them on. */
   inherit(): void {
-    const { clock, machine, logTimeMs, limits, fairGroups } = this.options;
+    const { machine, limits, fairGroups } = this.options;
     const passed = machine.passedRates;
     if (passed === null) return;
-    const passedMs = clock.monotonicMs() - Math.max(0, logTimeMs() - passed.timeMs);
+    const passedMs = monotonicTimeOf(this.options, passed.timeMs);
     const counterOf = (starts: PassedStarts, tokens: number) =>
       RateLimit.after(
         starts.map(({ ageMs, count }) => ({ lastMs: passedMs - ageMs, count })),
