@@ -1,4 +1,4 @@
-/** This module judges the rate of each key of one group across all its leaders. */
+/** The rate of each key must hold across all leaders of its group, so this judge outlasts them. */
 
 import { STORED_STARTS_LEVEL } from "../../../../base/levels.ts";
 import type { PerKeySetting } from "../../../../protocol/jobs/work_features.ts";
