@@ -12,6 +12,8 @@ export const MARKS = {
     "A job of a group with steps was finished by a report whose delivery had ended.",
   undelivered_job_released: "A job was released because its response never arrived.",
   running_job_reclaimed: "A worker reported a running job to a new coordinator.",
+  earmark_used: "Jobs were sent as soon as their messages were committed.",
+  earmark_adopted: "A new coordinator leased a job that an earlier one had earmarked.",
   round_failed: "The entry of a dispatch round could not be replicated.",
   deliveries_held_back: "Full records or a full outbox kept a group from delivering.",
   unsent_letters_discarded: "A group was removed with dead jobs that had no dead letter.",

@@ -17,6 +17,7 @@ import { TrilogError } from "../base/errors.ts";
 import { KeyedMutex } from "../base/async/keyed_mutex.ts";
 import { TurnBudget } from "../base/load/turn_budget.ts";
 import type { Replica } from "../consensus/multiraft/replica.ts";
+import type { Earmarks } from "../coordinator/jobs/earmarks/earmarks.ts";
 import type { LogId } from "../consensus/raft/types.ts";
 import type { PartitionMachine } from "../partition/machine.ts";
 import { NO_RETENTION_LIMITS, type RetentionSettings } from "../partition/retention_plan.ts";
@@ -73,6 +74,8 @@ export class ServedPartition extends ServedReplica {
   isRestoring: () => boolean = () => false;
   /** Whether the managers have reported the state of its topic since the broker started. */
   isAssigned: () => boolean = () => true;
+  /** Returns the earmarks of the topic's queue, or null unless this broker is its coordinator. */
+  localEarmarks: () => Earmarks | null = () => null;
   /** The index of a proposed trim of finished messages while it is not committed, or 0. */
   finishedIndex = 0;
   /** The disk space that the last round of compaction needed and did not have, or 0. */

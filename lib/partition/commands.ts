@@ -10,6 +10,8 @@
  */
 
 import * as t from "../base/encoding/codec.ts";
+import { EARMARKS_LEVEL } from "../base/levels.ts";
+import { earmarkFields } from "../protocol/jobs/earmarks.ts";
 import { isErrorCode, TrilogError } from "../base/errors.ts";
 import { SINGLETON_JOBS_LEVEL } from "../base/levels.ts";
 import {
@@ -243,6 +245,16 @@ const definitions = {
     uniqueForMs: t.list(t.whole),
     isHeld: t.since(WORKFLOWS_LEVEL, t.flag, false),
   }, ID_BATCHES_LEVEL),
+  /**
+   * Earmarks the batch in the next entry, unless a higher `reign` is known, and forgets the earmarks
+   * before the offset `admittedTo`. See `earmark_table.ts`.
+   */
+  earmark: defineCommand(
+    230,
+    { reign: t.whole, ...earmarkFields, admittedTo: t.whole },
+    EARMARKS_LEVEL,
+  ),
+  fence_earmarks: defineCommand(231, { reign: t.whole }, EARMARKS_LEVEL),
   /** Begins the lifetimes of the held ids of some messages, whose jobs have finished. */
   release_ids: defineCommand(200, { offsets: t.binary }, WORKFLOWS_LEVEL),
   /** Holds remembered ids whose jobs or reruns are unfinished. */

@@ -7,6 +7,7 @@
 
 import { TrilogError } from "../base/errors.ts";
 import { levelOf } from "../base/levels.ts";
+import { EarmarkTable } from "./earmark_table.ts";
 import {
   FIRST_SEQUENCE_LEVEL,
   HISTORY_FILES_LEVEL,
@@ -91,11 +92,11 @@ const MAX_ADVANCE_OFFSET = 2 ** 52;
 
 const SNAPSHOT_VERSION = 2;
 /**
- * The maximum number of fields in a snapshot. The last five are optional. They hold the
- * transaction state, the backup state, the job ids, the marks of outboxes and the retried
- * duplicates, if there are any.
+ * The maximum number of fields in a snapshot. The last six are optional. They hold the
+ * transaction state, the backup state, the job ids, the marks of outboxes, the retried duplicates
+ * and the earmarks, if there are any.
  */
-const MAX_FIELDS = 13;
+const MAX_FIELDS = 14;
 const FIELDS_BEFORE_SUMMARIES = 7;
 /** The maximum number of expired job ids that one `stamp` command removes. */
 const IDS_PER_STAMP = 20_000;
@@ -136,6 +137,7 @@ export class PartitionMachine implements StateMachine {
   backups = new BackupState();
   ids: IdTable;
   outboxMarks = new OutboxMarks();
+  earmarks = new EarmarkTable();
   /**
    * The log index before which the broker may delete entries. It comes from the `trim` commands
    * that were applied since the process started, and is 0 if there were none. It is not part of the
@@ -466,16 +468,17 @@ export class PartitionMachine implements StateMachine {
   }
 
   private encode(includesLists: boolean): Uint8Array {
-    const { transactionState, backups, ids, outboxMarks, duplicates } = this;
+    const { transactionState, backups, ids, outboxMarks, duplicates, earmarks } = this;
     const isUnused = [
       transactionState.isUnused,
       backups.isEmpty,
       ids.isEmpty,
       outboxMarks.isEmpty,
       duplicates.isEmpty,
+      earmarks.isEmpty,
     ];
     const transactions = { store: () => transactionState.store(includesLists) };
-    const optional = [transactions, backups, ids, outboxMarks, duplicates]
+    const optional = [transactions, backups, ids, outboxMarks, duplicates, earmarks]
       .slice(0, isUnused.lastIndexOf(false) + 1);
     return pack([
       this.isOfFirstRelease ? FIRST_VERSION : SNAPSHOT_VERSION,
@@ -531,7 +534,7 @@ export class PartitionMachine implements StateMachine {
     const packed = unpack(snapshot) as readonly Packable[];
     const [version, index, timeIndex, producers, requests, ...laterFields] = packed;
     const [groups, consumers, storedOffsets = null, ...optional] = laterFields;
-    const [transactionState, backups, ids, marks, duplicates = EMPTY_BYTES] = optional;
+    const [transactionState, backups, ids, marks, duplicates = EMPTY_BYTES, earmarks] = optional;
     this.index = OffsetIndex.restore(index, this.limits.historyItems);
     this.timeIndex = TimeIndex.restore(timeIndex, this.limits.historyItems);
     this.senders = version === FIRST_VERSION ? restoreFirstTables(producers, requests) : {
@@ -546,6 +549,7 @@ export class PartitionMachine implements StateMachine {
     this.ids = ids === undefined ? new IdTable(this.limits) : IdTable.restore(ids, this.limits);
     this.outboxMarks = marks === undefined ? new OutboxMarks() : OutboxMarks.restore(marks);
     this.duplicates = RequestTable.restore(duplicates, duplicateLimitsOf(this.limits));
+    this.earmarks = earmarks === undefined ? new EarmarkTable() : EarmarkTable.restore(earmarks);
   }
 
   /**
@@ -628,6 +632,7 @@ export class PartitionMachine implements StateMachine {
       return { baseOffset: original.baseOffset, timeMs: original.timeMs, duplicate: true };
     }
     const baseOffset = this.index.append(context.index, header.count);
+    this.earmarks.onAppended(context.index, baseOffset, header.count);
     this.timeIndex.append(context.index, header.sizeBytes, header.maxTimestampMs);
     this.newMessages?.note(timeMs, header.sizeBytes);
     if (hasProducerId) senders.accept(header, baseOffset, timeMs);
@@ -796,6 +801,10 @@ export class PartitionMachine implements StateMachine {
         return this.ids.forget(command.idHash, command.beforeOffset);
       case "release_ids":
         return this.ids.release(decodeOffsets(command.offsets), context.timeMs);
+      case "earmark":
+        return this.earmarks.begin(command, context.index);
+      case "fence_earmarks":
+        return this.earmarks.fence(command.reign);
       case "hold_ids":
         return this.ids.hold(keysOf(command.idHashes), context.timeMs);
       case "stamp":

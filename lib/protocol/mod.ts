@@ -26,6 +26,7 @@ export * from "./jobs/job_messages.ts";
 export * from "./jobs/job_results.ts";
 export * from "./jobs/end_messages.ts";
 export * from "./jobs/history_appends.ts";
+export * from "./jobs/earmarks.ts";
 export * from "./jobs/job_steps.ts";
 export * from "./jobs/large_values.ts";
 export * from "./jobs/value_partitions.ts";

@@ -8,12 +8,14 @@ import {
   appendTickMethod,
   appendUniqueMethod,
   closeTransactionsMethod,
+  fenceEarmarksMethod,
   findIdMethod,
   forgetIdsMethod,
   produceMethod,
   takeIdMethod,
 } from "../../protocol/mod.ts";
 import { ServedReplica } from "../../partition/replica/served_replica.ts";
+import { fenceEarmarks } from "../produce/earmarking.ts";
 import { IdTakeovers } from "../produce/id_takeovers.ts";
 import { appendOutbox } from "../produce/outbox_appends.ts";
 import { produce } from "../produce/producing.ts";
@@ -51,6 +53,10 @@ export function serveWrites(context: HandlerContext): void {
     const partition = replicas.requireReplica(request.raftGroupId, request.epoch, ServedPartition);
     const response = appendOutbox(partition, request);
     return metrics.recordProduce(request.batch, response);
+  }, "peers");
+  serve(process.rpc, fenceEarmarksMethod, (request) => {
+    const partition = replicas.requireReplica(request.raftGroupId, request.epoch, ServedPartition);
+    return fenceEarmarks(partition, request);
   }, "peers");
   serve(process.rpc, closeTransactionsMethod, async ({ raftGroupId, epoch, ended }) => {
     const servedReplica = replicas.requireReplica(raftGroupId, epoch, ServedReplica);

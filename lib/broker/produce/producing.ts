@@ -20,6 +20,7 @@ import type { RequestOf, ResponseOf } from "../../protocol/method.ts";
 import type { produceMethod } from "../../protocol/mod.ts";
 import { encodeCommand, produceResponse } from "../../partition/commands.ts";
 import type { BatchTicket } from "./batch_tickets.ts";
+import { proposeBatches } from "./earmarking.ts";
 import { isTooLarge, type LargeBatchRule } from "./large_batches.ts";
 import { MissingKeysError } from "./missing_keys.ts";
 import { entriesOfLarge } from "../../partition/pieces.ts";
@@ -185,12 +186,10 @@ export async function appendChecked(
   partition.machine.requireCapacity(header, timeMs);
   const { replica } = partition;
   const kind = partition.firstBatches.check(header, timeMs) ? "append_resumed" : "batch";
-  const { response } = request.isLarge
-    ? await replica.proposeTogether(entriesOfLarge({ kind, batch: bytes }), timeMs)
-    : await replica.propose(
-      kind === "batch" ? bytes : encodeCommand({ kind, batch: bytes }),
-      timeMs,
-    );
+  const data = kind === "batch" || request.isLarge ? bytes : encodeCommand({ kind, batch: bytes });
+  const [response] = request.isLarge
+    ? [(await replica.proposeTogether(entriesOfLarge({ kind, batch: bytes }), timeMs)).response]
+    : await proposeBatches(partition, [{ data, batch: bytes }], timeMs);
   return header.isTransactional
     ? partition.batchTickets.resultOf(bytes, header, ticket, response)
     : produceResponse.decode(response);

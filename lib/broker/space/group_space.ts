@@ -27,7 +27,10 @@ export interface BrokerSpace {
   readonly isReadByWorkGroup: (topic: string) => boolean;
 }
 
-/** The commands that free space, and the small ones that such a command may have to follow. */
+/**
+ * The commands that free space, and the small ones that such a command may have to follow. The jobs
+ * of a queue, which free space by finishing, wait for its fence.
+ */
 const CLEANUP_COMMANDS: ReadonlySet<PartitionCommand["kind"] | null> = new Set([
   "trim",
   "delete_before",
@@ -36,6 +39,7 @@ const CLEANUP_COMMANDS: ReadonlySet<PartitionCommand["kind"] | null> = new Set([
   "close",
   "pin",
   "forget_ids",
+  "fence_earmarks",
 ]);
 
 /** On a full disk, the log of a coordinator or of the store is replaced by a checkpoint at this size. */

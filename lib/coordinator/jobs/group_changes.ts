@@ -21,8 +21,8 @@ export interface GroupChangesOptions {
   readonly run: (command: CoordinatorCommand) => Promise<unknown>;
   /** Resolves when a group's settings may be replaced by these. */
   readonly prepare: (group: string, settings: WorkSettings) => Promise<void> | null;
-  /** Returns a promise for the end of the time in which a group's settings must not change. */
-  readonly endOfHold: (group: string) => Promise<void> | null;
+  /** Returns a promise for the end of the time in which a group must not get these settings. */
+  readonly endOfHold: (group: string, settings: WorkSettings) => Promise<void> | null;
 }
 
 /** Settings that have been committed as the latest change of a group. */
@@ -37,8 +37,14 @@ export class GroupChanges {
   private callCount = 0;
   /** A group has an entry only while its lock is in use. */
   private readonly committed = new Map<string, CommittedSettings>();
+  /** For each group, the number of calls of {@link change} that have not ended. */
+  private readonly calls = new Map<string, number>();
 
   constructor(private readonly options: GroupChangesOptions) {}
+
+  isChanging(group: string): boolean {
+    return this.calls.has(group);
+  }
 
   /**
    * Commits the commands that `decide` returns for the group's current state, and returns them.
@@ -55,16 +61,24 @@ export class GroupChanges {
     const attempt = async () => {
       authorize();
       const commands = decide();
-      const hold = commands.some(({ kind }) => kind === "set_group") ? endOfHold(group) : null;
+      const settings = commands.find((command) => command.kind === "set_group")?.settings;
+      const hold = settings === undefined ? null : endOfHold(group, settings);
       if (hold === null) await this.commit(group, call, commands);
       return { commands, hold };
     };
-    for (;;) {
-      const { commands, hold } = await this.lock.run(group, attempt).finally(() => {
-        if (!this.lock.has(group)) this.committed.delete(group);
-      });
-      if (hold === null) return commands;
-      await hold;
+    this.calls.set(group, (this.calls.get(group) ?? 0) + 1);
+    try {
+      for (;;) {
+        const { commands, hold } = await this.lock.run(group, attempt).finally(() => {
+          if (!this.lock.has(group)) this.committed.delete(group);
+        });
+        if (hold === null) return commands;
+        await hold;
+      }
+    } finally {
+      const left = this.calls.get(group)! - 1;
+      if (left === 0) this.calls.delete(group);
+      else this.calls.set(group, left);
     }
   }
 

@@ -19,8 +19,10 @@ import { ScanBudget } from "../jobs/dispatch/scan_budget.ts";
 import {
   closeTransactionsMethod,
   exportOffsetsMethod,
+  fenceEarmarksMethod,
   type Method,
   type PartitionRef,
+  reignOf,
 } from "../../protocol/mod.ts";
 import type { Handlers } from "../../protocol/calls.ts";
 import { verifyPartition } from "../transactions/transaction_status.ts";
@@ -208,10 +210,24 @@ export class Leaderships {
     const { client, fetchLocally, logger } = this.options;
     const source = new QueueMessages(client, limits, fetchLocally, logger);
     const messages = this.options.wrapMessages?.(source, this.options.clock) ?? source;
+    const reign = reignOf(coordinatorPartition.epoch, term);
     const coordinator = new WorkGroupCoordinator({
       ...this.contextOf(coordinatorPartition, term),
       leaderLimits: limits,
       refreshLimits: refresh,
+      reign,
+      appliedIndex: () => replica.appliedIndex,
+      fence: async ({ topic, partition, raftGroupId }) => {
+        const options = { deadlineMs: REQUEST_MS, pin: { raftGroupId } };
+        const fence = client.partitionRequest(
+          topic,
+          partition,
+          fenceEarmarksMethod,
+          { reign },
+          options,
+        );
+        return (await fence).earmarks;
+      },
       messages,
       historyTransport: historyTransport(client, messages, coordinatorPartition),
       transport: outboxTransport(this.options.client, coordinatorPartition),

@@ -42,6 +42,7 @@ export interface HttpRequest {
     readonly "trilog-knows-cancelling"?: string | string[] | undefined;
     readonly "trilog-knows-large-values"?: string | string[] | undefined;
     readonly "trilog-knows-library-entries"?: string | string[] | undefined;
+    readonly "trilog-knows-list-above"?: string | string[] | undefined;
     readonly "trilog-long-poll"?: string | string[] | undefined;
     readonly "trilog-pin"?: string | string[] | undefined;
     readonly "trilog-partition-id"?: string | string[] | undefined;

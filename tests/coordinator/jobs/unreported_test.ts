@@ -2,6 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { TrilogError } from "../../../lib/base/errors.ts";
+import { markCancelled } from "../../../lib/coordinator/jobs/job_actions.ts";
 import { HandlerWorld } from "./handler_world.ts";
 import { ask, filled, offsetsOf, TAKE, TestWorker, type WorkWorld } from "./work_world.ts";
 
@@ -48,6 +49,62 @@ for (const [name, loseResponse] of Object.entries(WAYS_TO_LOSE_A_RESPONSE)) {
     assertEquals(statesOf(world, 1), ["dead"]);
   });
 }
+
+function cancelFirstJob(world: WorkWorld): Promise<void> {
+  const [{ number, table }] = world.machine.sharePartitionsOf("g");
+  return world.leader.changeInRound((changes) =>
+    markCancelled(number, { ...table.at(0)!, from: 0, to: 1 }, false, changes)
+  );
+}
+
+/** Renews the leases of worker `a` three times for each lease, for two leases. */
+async function keepAlive(world: WorkWorld, request = {}): Promise<void> {
+  for (let count = 0; count < 6; count += 1) {
+    await world.run(LEASE_MS / 3);
+    await ask(world, "a", request);
+  }
+}
+
+const WAYS_TO_CAUSE_A_RETRY = {
+  ...WAYS_TO_LOSE_A_RESPONSE,
+  "a closed connection": (world: WorkWorld, worker: string) => ask(world, worker, TAKE),
+};
+
+for (const [name, loseResponse] of Object.entries(WAYS_TO_CAUSE_A_RETRY)) {
+  Deno.test(`after ${name}, retries omit a cancelled job, which ends after a lease`, async () => {
+    const world = worldOf(2, { steps: true });
+    await loseResponse(world, "a");
+    // The cancellation is committed while a coordinator reads the messages for the first retry.
+    world.readMs = 100;
+    const first = world.call("a", TAKE);
+    await world.settle(cancelFirstJob(world));
+    const isCached = name === "a closed connection";
+    assertEquals(offsetsOf((await world.settle(first)).jobs), isCached ? [0, 1] : [1]);
+    assertEquals(offsetsOf(await ask(world, "a", TAKE)), [1]);
+    assertEquals(statesOf(world, 2), ["leased", "leased"]);
+    await keepAlive(world, TAKE);
+    assertEquals([(await world.counts()).failedAttempts, world.table().count("leased")], [0, 1]);
+    assertEquals(world.table().at(0)?.state ?? "finished", "finished");
+  });
+}
+
+Deno.test("a worker's report that it never received a cancelled job ends that job at once", async () => {
+  const world = worldOf(1, { steps: true });
+  await ask(world, "a", TAKE);
+  await world.settle(cancelFirstJob(world));
+  assertEquals(await ask(world, "a", TAKE), []);
+  await ask(world, "a", { ...TAKE, sequence: 2, leased: [] });
+  assertEquals([world.table().count("leased"), world.table().count("waiting")], [0, 0]);
+});
+
+Deno.test("a delayed copy of a request does not end a cancelled job that is running", async () => {
+  const world = worldOf(1, { steps: true });
+  const leased = await ask(world, "a", TAKE);
+  await world.settle(cancelFirstJob(world));
+  assertEquals(await ask(world, "a", TAKE), []);
+  await keepAlive(world, { leased });
+  assertEquals(statesOf(world, 1), ["leased"]);
+});
 
 Deno.test("a worker's report that it never received a suspect releases it, however often", async () => {
   const world = worldOf(1);

@@ -116,6 +116,9 @@ export class WorkWorld extends VirtualTime {
       afterRound: (coordinator) => this.afterRound(coordinator),
       coordinatorPartition: 0,
       term,
+      reign: term,
+      appliedIndex: () => this.index,
+      fence: () => Promise.resolve([]),
       isOver,
       level: () => this.level,
       barrier: () =>

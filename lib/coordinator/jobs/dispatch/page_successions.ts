@@ -39,6 +39,10 @@ export class PageSuccessions {
     }
   }
 
+  get hasPending(): boolean {
+    return this.pending.length > 0;
+  }
+
   /** Adds the next successions to a round. Returns whether the page must wait for that round. */
   addTo(changes: JobChanges): boolean {
     if (changes === this.lastChanges) return true;

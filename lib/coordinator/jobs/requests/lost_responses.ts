@@ -38,13 +38,40 @@ export function repeatJobs<Job extends Delivery>(
 
 /** Returns the orphans that the worker got with a `same` or an `earlier` request than this one. */
 export function unclaimedDeliveries(
-  { machine, workers }: Omit<LostResponseOptions, "messages">,
+  options: Omit<LostResponseOptions, "messages">,
   worker: Worker,
-  { sequence, topics }: WorkRequest,
+  request: WorkRequest,
   which: "same" | "earlier",
 ): Delivery[] {
-  const served = machine.servedRequests.sequenceOf(worker.key) ?? Infinity;
-  if (which === "same" ? served !== sequence : served >= sequence) return [];
+  const { servedRequests } = options.machine;
+  const served = servedRequests.sequenceOf(worker.key) ?? Infinity;
+  if (which === "same" ? served !== request.sequence : served >= request.sequence) return [];
+  if (which === "same" && request.knowsEarmarks && servedRequests.hasEarmarked(worker.key)) {
+    return [];
+  }
+  return orphansOf(options, worker, request);
+}
+
+/**
+ * Returns the response's `listAbove`. Only a list can tell whether an earmarked job has arrived, and
+ * only if the earlier coordinator can no longer send it.
+ */
+export function listAboveOf(
+  options: Omit<LostResponseOptions, "messages">,
+  worker: Worker,
+  request: WorkRequest,
+): number {
+  const { servedRequests } = options.machine;
+  const needsList = request.knowsEarmarks && request.maxJobs > 0 &&
+    servedRequests.hasEarmarked(worker.key) && orphansOf(options, worker, request).length > 0;
+  return needsList ? servedRequests.sequenceOf(worker.key)! : 0;
+}
+
+function orphansOf(
+  { machine, workers }: Omit<LostResponseOptions, "messages">,
+  worker: Worker,
+  { topics }: WorkRequest,
+): Delivery[] {
   // Permissions are checked only for the request's topics.
   return machine.servedRequests.deliveriesOf(worker.key).filter((job) =>
     !workers.isLeased(job) && topics.includes(machine.sharePartition(job.sharePartition)!.topic)

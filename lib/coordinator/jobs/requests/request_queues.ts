@@ -39,6 +39,8 @@ export class RequestQueues implements Collaborator {
   /** The requests that no round has processed yet. */
   readonly newRequests: PendingRequest[] = [];
   waitingRequests: PendingRequest[] = [];
+  /** For each group, the last request that has received jobs. A sweep frees their messages. */
+  private readonly lastServed = new Map<string, { pending: PendingRequest; atMs: number }>();
 
   constructor(
     private readonly options: {
@@ -55,6 +57,33 @@ export class RequestQueues implements Collaborator {
       this.waitingRequests = this.waitingRequests.filter((pending) => !matches(pending));
     }
     return taken;
+  }
+
+  remove(pending: PendingRequest): void {
+    for (const queue of [this.newRequests, this.waitingRequests]) {
+      const at = queue.indexOf(pending);
+      if (at >= 0) queue.splice(at, 1);
+    }
+  }
+
+  /** Returns the requests that wait for jobs of a group and have none yet, oldest first. */
+  openPollsOf(group: string): PendingRequest[] {
+    const isOpen = ({ request, worker, jobs, isDismissed, isCancelled }: PendingRequest) =>
+      request.group === group && request.maxJobs > 0 && jobs.length === 0 && !isDismissed &&
+      !worker.hasLeft && !worker.hasSuperseded(request) && !isCancelled();
+    return [...this.waitingRequests.filter(isOpen), ...this.newRequests.filter(isOpen)];
+  }
+
+  recordServed(pending: PendingRequest, atMs: number): void {
+    this.lastServed.set(pending.request.group, { pending, atMs });
+  }
+
+  /** Returns the last request of a group that has received jobs since `sinceMs`, or is about to. */
+  lastServedOf(group: string, sinceMs: number): PendingRequest | null {
+    const last = this.lastServed.get(group);
+    return this.waitingRequests.findLast(({ request, jobs }) =>
+      request.group === group && jobs.length > 0
+    ) ?? (last !== undefined && last.atMs >= sinceMs ? last.pending : null);
   }
 
   stop(reason: TrilogError): void {
@@ -98,8 +127,11 @@ export class RequestQueues implements Collaborator {
     }
   }
 
-  check(): boolean {
+  check(isSweep: boolean): boolean {
     const nowMs = this.options.nowMs();
+    for (const [group, { atMs }] of isSweep ? this.lastServed : []) {
+      if (nowMs - atMs > RELAXED_CHECK_MS) this.lastServed.delete(group);
+    }
     const timedOut = this.waitingRequests.filter(({ deadlineMs }) => deadlineMs <= nowMs);
     for (const pending of timedOut) pending.deadlineMs = 0;
     return timedOut.length > 0;

@@ -42,6 +42,12 @@ export class ServedRequests {
     return this.byWorker.get(workerKey)?.request.sequence;
   }
 
+  /** Returns whether that record has earmarked jobs, which an earlier request may have received. */
+  hasEarmarked(workerKey: string): boolean {
+    return this.byWorker.get(workerKey)?.request.ranges.some(({ delivery }) => delivery > 0) ??
+      false;
+  }
+
   /** Returns the deliveries of that request that have not ended. */
   deliveriesOf(workerKey: string): Delivery[] {
     const applied = this.byWorker.get(workerKey);

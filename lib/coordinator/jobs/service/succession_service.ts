@@ -32,6 +32,8 @@ export function serveSuccessions({ handle, coordinatorOf }: JobServiceOptions): 
     const coordinator = await coordinatorOf(partition);
     requireLevel(partition);
     const { machine } = partition;
+    const found = ownerOf(machine, partitionRef);
+    if (found !== undefined) await coordinator.settleStart(found, offset);
     await coordinator.changeInRound((changes) => {
       const owner = ownerOf(machine, partitionRef);
       if (owner === undefined) return;

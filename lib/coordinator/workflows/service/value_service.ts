@@ -35,6 +35,7 @@ export function serveValues(options: JobServiceOptions): void {
     if (!owner || !hasSteps(machine, group.name) || problemOfStepName(upload.value.name) !== null) {
       return { next: null };
     }
+    await group.coordinator.started.admission(group.name, [upload.job]);
     restartTimeout(group, upload.job);
     return { next: await values.receive(upload).catch(throwAsTransient) };
   });

@@ -256,6 +256,10 @@ export const WORKER_ROUTES = {
         text,
         "With `true`, the worker honours the cursor `trilog-sent` and the steps `trilog-results`. Only such workers get jobs that have them.",
       ),
+      "Trilog-Knows-List-Above": optional(
+        text,
+        "With `true` and `worker`, the worker obeys `list_above`. New jobs then reach it one commit sooner.",
+      ),
       "Trilog-Takes-Deaths": optional(text, "With `true`, the response may have `deaths`."),
     },
     takes: {
@@ -302,6 +306,10 @@ export const WORKER_ROUTES = {
       repeated: optional(
         flag,
         "True if the worker's last request had the same `sequence`. The jobs are then those of the first response that the worker still holds.",
+      ),
+      list_above: optional(
+        whole,
+        "With `Trilog-Knows-List-Above`, a failover may have lost jobs on their way. The next request must have `held`, and a higher `sequence` than this.",
       ),
       may_prefetch: optional(
         flag,

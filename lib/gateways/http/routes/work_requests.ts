@@ -63,6 +63,7 @@ export function sendWorkRequest(
     knowsFailures: exchange.headers["trilog-knows-failures"] === "true",
     knowsLargeValues: knowsLargeValues(exchange),
     knowsLibraryEntries: exchange.headers["trilog-knows-library-entries"] === "true",
+    knowsEarmarks: isIdentified && exchange.headers["trilog-knows-list-above"] === "true",
     version: work.maxJobs ? exchange.parameters.optionalWhole("version") ?? 0 : 0,
     ...work,
     group,

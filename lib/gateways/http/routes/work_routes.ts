@@ -97,6 +97,7 @@ export function workHandlers(client: ApiClient): Handlers<typeof WORKER_ROUTES> 
           { stores_large_values: true },
         ...response.guardsLibraryEntries && { guards_library_entries: true },
         ...response.highestSequence > 0 && { repeated: true },
+        ...response.listAbove > 0 && { list_above: Math.floor(response.listAbove / 2) },
         ...immediate !== null && { may_prefetch: response.mayPrefetch },
         ...immediate !== null && response.isFair && { fair: true },
         ...response.warning !== null && { warning: response.warning },

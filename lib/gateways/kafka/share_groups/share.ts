@@ -424,6 +424,7 @@ class ShareRequests {
       knowsFailures: false,
       knowsLargeValues: false,
       knowsLibraryEntries: false,
+      knowsEarmarks: false,
       version: 0,
       isLibrary: false,
       settings: isFirstRequest ? await initialSettings(this.host, group) : UNCHANGED_SETTINGS,

@@ -125,6 +125,7 @@ export async function changeShareGroup(
     knowsFailures: false,
     knowsLargeValues: false,
     knowsLibraryEntries: false,
+    knowsEarmarks: false,
     version: 0,
     isLibrary: false,
   };

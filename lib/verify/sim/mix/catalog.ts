@@ -19,6 +19,7 @@ import type { AnyAction, AnyWorkload } from "./workload.ts";
 import { agents } from "./workloads/agents/mod.ts";
 import { approvals } from "./workloads/approvals/mod.ts";
 import { carts } from "./workloads/carts/mod.ts";
+import { earmarks } from "./workloads/earmarks/mod.ts";
 import { events } from "./workloads/events/mod.ts";
 import { growth } from "./workloads/growth.ts";
 import { history } from "./workloads/history/mod.ts";
@@ -76,6 +77,7 @@ export const WORKLOADS: readonly AnyWorkload[] = [
   carts,
   approvals,
   singletons,
+  earmarks,
   growth,
   replicas,
   room,

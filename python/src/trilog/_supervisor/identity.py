@@ -34,6 +34,11 @@ class Identity:
         """The cluster may have leased jobs to this worker that the worker will never end."""
         self._list_from = self._sequence + 1
 
+    def list_above(self, sequence: int) -> None:
+        """A former coordinator could still send jobs in response to the numbers up to this one."""
+        self._sequence = max(self._sequence, sequence)
+        self.record_forgotten_jobs()
+
     def record_success(self, request: Fields) -> None:
         self.is_accepted = True
         if "held" in request and request["sequence"] >= (self._list_from or 0):

@@ -31,6 +31,7 @@ _CAPABILITIES = {
     "trilog-knows-failures": "true",
     "trilog-knows-large-values": "true",
     "trilog-knows-library-entries": "true",
+    "trilog-knows-list-above": "true",
 }
 _WITH_DEATHS = {**_CAPABILITIES, "trilog-takes-deaths": "true"}
 
@@ -203,6 +204,8 @@ class Polls:
                 return None
             raise
         self._identity.record_success(fields)
+        if "list_above" in response:
+            self._identity.list_above(response["list_above"])
         return response
 
     def _record_arrival(self, name: str) -> None:

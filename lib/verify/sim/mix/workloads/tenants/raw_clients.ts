@@ -182,6 +182,7 @@ const EMPTY_REQUEST = {
   knowsFailures: false,
   knowsLargeValues: false,
   knowsLibraryEntries: false,
+  knowsEarmarks: false,
   version: 0,
   isLibrary: false,
 };
