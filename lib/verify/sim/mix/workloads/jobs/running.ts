@@ -1,13 +1,15 @@
 /** This module runs the workload `jobs`: it supervises the workers, and brings all jobs to an end. */
 
+import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
 import { JUMP_FOLLOWED_AFTER_MS } from "../../../../../consensus/multiraft/time/cluster_time.ts";
+import { readFindings } from "../../findings.ts";
 import type { Call } from "../../history.ts";
 import type { WorkloadPlan } from "../../plan.ts";
 import type { Program } from "../../programs.ts";
 import type { Session } from "../../session.ts";
 import type { ProbeAllowance, RunningWorkload } from "../../workload.ts";
 import type { MixWorld } from "../../world.ts";
-import { backlogOf } from "../steps/backlog.ts";
+import { backlogOf, machineOf } from "../steps/backlog.ts";
 import { startWorker } from "../workers.ts";
 import { JobAdder } from "./adding.ts";
 import { auditJobs } from "./audit.ts";
@@ -122,7 +124,27 @@ export class RunningJobs implements RunningWorkload {
       // Dead jobs can fill a tiny table, which then has no room for later jobs.
       const mayBeFull = this.world.plan.cluster.limits?.tableSpans !== undefined;
       stuckSeconds = mayBeFull && pending.includes("unread") ? stuckSeconds + 1 : 0;
-      if (stuckSeconds > 3) await this.operator.act("cancel", { state: "dead" }, "library");
+      if (stuckSeconds > 3 || await this.doDeadRecordsStopJobs()) {
+        await this.operator.act("cancel", { state: "dead" }, "library");
+      }
     }
+  }
+
+  /**
+   * A dead job of a queue may have a record without any step, so a few can fill a tiny limit. The
+   * operator acts only on the advice of `explain`, so that an unexplained stop still fails the run.
+   */
+  private async doDeadRecordsStopJobs(): Promise<boolean> {
+    const { world, plan: { settings: { group } } } = this;
+    if (world.plan.cluster.limits?.jobRecordsBytes === undefined) return false;
+    if (!machineOf(world.deployment, group)?.hasRecords(group)) return false;
+    const findings = await readFindings(world.operator).catch(
+      ignoreBecause("faults make requests fail", []),
+    );
+    // The queue that has stopped may be another one of the same coordinator partition.
+    return findings.some(({ code }) =>
+      code === "job_records_large" || code === "job_records_full"
+    ) &&
+      findings.some(({ code, subject }) => code === "dead_records_large" && subject === group);
   }
 }
