@@ -64,8 +64,8 @@ export class ReplicaMover {
   private readonly copies: PendingCopies;
   private lastPlanMs = -Infinity;
   private lastMoveMs = -Infinity;
-  /** A revision of the metadata that needs no move however much time passes, or null. */
-  private settledRevision: number | null = null;
+  /** A revision of the metadata that needs no move at its level however much time passes. */
+  private settled: { readonly revision: number; readonly level: number } | null = null;
   /**
    * The token bucket for new replicas, and the time of its last update. The bucket's balance is
    * negative after a large partition has started copying.
@@ -88,16 +88,16 @@ export class ReplicaMover {
     this.trackDeadBrokers();
     const nowMs = this.options.clock.monotonicMs();
     if (this.moveTasks.isBusy() || nowMs - this.lastPlanMs < this.planDelayMs(nowMs)) return;
-    const { revision } = this.options.machine;
+    const { machine: { revision }, leadership: { level } } = this.options;
     const isRequested = nowMs < this.rebalanceUntilMs;
-    if (revision === this.settledRevision && !isRequested) return;
+    if (revision === this.settled?.revision && level === this.settled.level && !isRequested) return;
     this.lastPlanMs = nowMs;
     const { moves, hasPostponed } = this.plan(MAX_CONCURRENT_MOVES);
     if (hasPostponed) this.options.marks?.reach("move_postponed");
     // Disks fill up and become free without a change of the metadata.
     const dependsOnTime = isRequested || this.deadSinceMs.size > 0 || this.copyBudget.bytes <= 0 ||
       hasPostponed || !this.copies.isEmpty;
-    this.settledRevision = moves.length === 0 && !dependsOnTime ? revision : null;
+    this.settled = moves.length === 0 && !dependsOnTime ? { revision, level } : null;
     if (moves.length === 0) return;
     this.lastMoveMs = nowMs;
     const { logger, leadership } = this.options;
@@ -169,6 +169,7 @@ export class ReplicaMover {
         runningMs - (this.deadSinceMs.get(id) ?? runningMs) >= settings.replaceAfterMs,
       rebalancing: isRequested || nowMs < this.rebalanceUntilMs ? "all" : settings.rebalancing,
       maxConcurrentMoves,
+      level: this.options.leadership.level,
     });
     return { moves, hasPostponed };
   }

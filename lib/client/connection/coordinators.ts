@@ -2,9 +2,8 @@
  * This module maps groups to their coordinator partitions and sends requests to those partitions.
  */
 
-import { utf8 } from "../../base/encoding/bytes.ts";
 import { toTrilogError } from "../../base/errors.ts";
-import { crc32c } from "../../base/encoding/crc32c.ts";
+import { coordinatorPartitionOf } from "../../protocol/jobs/coordinator_hash.ts";
 import {
   COORDINATOR_PARTITIONS,
   COORDINATOR_TOPIC,
@@ -14,10 +13,7 @@ import {
 import type { PartitionRequest, PartitionRequests, RequestOptions } from "./access.ts";
 import type { Managers } from "./managers.ts";
 
-/** Returns the partition of `COORDINATOR_TOPIC` that stores a group. The mapping never changes. */
-export function coordinatorPartitionOf(group: string): number {
-  return crc32c(utf8(group)) % COORDINATOR_PARTITIONS;
-}
+export { coordinatorPartitionOf };
 
 /** Returns the coordinator partition of a consumer that is registered through the HTTP API. */
 export function coordinatorPartitionOfConsumer(consumer: number): number {

@@ -41,7 +41,7 @@ export function addTopic(
   const { name } = fields;
   const retainedOptions = state.topicOptions.get(name) ?? [];
   refuseTooMany({ action: "create_topic", subject: name }, options);
-  insertTopic(state, fields, context);
+  insertTopic(state, fields, context, options);
   setOptions(state, name, [...retainedOptions, ...options]);
 }
 

@@ -4,17 +4,19 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
-import { levelOf } from "../../base/levels.ts";
+import { levelOf, QUEUE_AFFINITY_LEVEL } from "../../base/levels.ts";
 import { WORKFLOWS_LEVEL } from "../../base/stored_levels.ts";
 import { isValidName, limits } from "../../base/limits.ts";
 import type { ApplyContext } from "../../consensus/multiraft/state_machine.ts";
 import { createTopicMethod, deleteTopicMethod, topicAlteration } from "../../protocol/metadata.ts";
 import { votersOf } from "../../protocol/cluster/voters.ts";
-import { holdsIds } from "../../protocol/topics/topic_options.ts";
+import { COORDINATOR_PARTITIONS, COORDINATOR_TOPIC } from "../../protocol/jobs/work.ts";
+import { holdsIds, type TopicOption } from "../../protocol/topics/topic_options.ts";
 import { change } from "./command.ts";
 import { replicationFactorOf } from "./replication_factor.ts";
 import {
   cheapest,
+  completePlacements,
   countServers,
   isUsable,
   LEADER_RANK,
@@ -32,6 +34,12 @@ import {
   type PartitionKind,
   type Topic,
 } from "./state.ts";
+import {
+  followedCoordinator,
+  queuesOf,
+  withActingLeader,
+  withoutQueues,
+} from "./queue_affinity.ts";
 import { setFirstOffsets } from "./first_offsets.ts";
 import { refusal } from "../../base/refusals/refusal.ts";
 import { type Action, type ActionName } from "../../base/refusals/actions.ts";
@@ -47,11 +55,12 @@ export const createTopic = change({
   },
 });
 
-/** Creates a topic without options, whose partitions begin at offset 0. */
+/** Creates a topic whose partitions begin at offset 0. The caller stores its `options`. */
 export function insertTopic(
   state: MetadataState,
   fields: t.Decoded<typeof createTopicMethod.fields>,
-  { timeMs }: ApplyContext,
+  context: ApplyContext,
+  options: readonly TopicOption[] = [],
 ): void {
   const action: Action = { action: "create_topic", subject: fields.name };
   if (!isValidName(fields.name)) {
@@ -65,12 +74,13 @@ export function insertTopic(
   refuseTooFewBrokers(action, state);
   const number = state.nextNumber("topic");
   state.touch(true);
+  const placements = placeTopic(state, fields, options, levelOf(context));
   state.setTopic({
     name: fields.name,
     number,
-    createdAtMs: timeMs,
+    createdAtMs: context.timeMs,
     settings: fields.settings,
-    partitions: newPartitions(state, { name: fields.name, number }, 0, fields.partitions),
+    partitions: newPartitions(state, number, 0, placements),
   });
 }
 
@@ -99,7 +109,8 @@ export const alterTopic = change({
       retentionMs: fields.retentionMs ?? topic.settings.retentionMs,
     };
     state.touch(true);
-    const added = newPartitions(state, topic, currentCount, newCount - currentCount);
+    const placements = spread(state, kindOf(topic), newCount - currentCount, levelOf(context));
+    const added = newPartitions(state, topic.number, currentCount, placements);
     state.setTopic({ ...topic, settings, partitions: [...topic.partitions, ...added] });
     setFirstOffsets(state, topic.name, currentCount);
   },
@@ -162,20 +173,75 @@ export function usableLoads(state: MetadataView, kind: PartitionKind): Load[] {
   return placementBrokers(state, kind).filter(isUsable);
 }
 
-function newPartitions(
-  state: MetadataState,
-  topic: Pick<Topic, "name" | "number">,
-  first: number,
+/**
+ * Returns the coordinator partitions. The first queue is usually older than they are, so until they
+ * exist, it returns the placements that they would get now.
+ */
+export function coordinatorPlacements(
+  state: MetadataView,
+): readonly Pick<Partition, "replicas" | "leader">[] {
+  const existing = state.topics.get(COORDINATOR_TOPIC)?.partitions;
+  if (existing !== undefined) return existing;
+  const servers = countServers(state.brokers.values().filter(({ id }) => !state.draining.has(id)));
+  if (servers < replicationFactorOf(state)) return [];
+  return spread(state, "homes", COORDINATOR_PARTITIONS, QUEUE_AFFINITY_LEVEL)
+    .map((replicas) => ({ replicas, leader: null }));
+}
+
+function placeTopic(
+  state: MetadataView,
+  { name, partitions }: { readonly name: string; readonly partitions: number },
+  options: readonly TopicOption[],
+  level: number,
+): (readonly string[])[] {
+  const coordinator = followedCoordinator(name, partitions, options);
+  const replicas = coordinator === null || level < QUEUE_AFFINITY_LEVEL
+    ? null
+    : placeQueue(state, coordinator);
+  return replicas === null ? spread(state, kindOf({ name }), partitions, level) : [replicas];
+}
+
+/** Returns the usable replicas of a coordinator partition with further ones, or null if it has none. */
+function placeQueue(state: MetadataView, coordinator: number): readonly string[] | null {
+  const placement = coordinatorPlacements(state).at(coordinator);
+  if (placement === undefined) return null;
+  const brokers = placementBrokers(state, "messages");
+  const usable = withActingLeader(state, placement)
+    .flatMap((id) => brokers.filter((broker) => broker.replicaId === id && isUsable(broker)));
+  const count = replicationFactorOf(state);
+  // A broker may have joined the server of another since the coordinator was placed.
+  const kept = usable
+    .filter(({ server }, at) => usable.findIndex((other) => other.server === server) === at)
+    .map(({ replicaId }) => replicaId).slice(0, count);
+  // Of two replicas, only the first votes, so its server is not a matter of choice.
+  if (kept.length === 0 || (count === 2 && kept.join() !== placement.replicas.join())) return null;
+  return completePlacements(brokers, [kept], count)[0];
+}
+
+function spread(
+  state: MetadataView,
+  kind: PartitionKind,
   count: number,
-): Partition[] {
+  level: number,
+): string[][] {
   if (count === 0) return [];
   const replicationFactor = replicationFactorOf(state);
-  const brokers = placementBrokers(state, kindOf(topic));
-  const placements = replicationFactor === 2
+  const all = placementBrokers(state, kind);
+  const omitsQueues = kind === "messages" && level >= QUEUE_AFFINITY_LEVEL;
+  const brokers = omitsQueues ? withoutQueues(all, queuesOf(state)) : all;
+  return replicationFactor === 2
     ? placeOnTwoServers(state, brokers, count)
     : placePartitions(brokers, count, replicationFactor);
+}
+
+function newPartitions(
+  state: MetadataState,
+  topicNumber: number,
+  first: number,
+  placements: readonly (readonly string[])[],
+): Partition[] {
   return placements.map((replicas, index) => ({
-    raftGroupId: `p/${topic.number}/${first + index}`,
+    raftGroupId: `p/${topicNumber}/${first + index}`,
     epoch: 1,
     replicas,
     placedVersion: state.placementVersion,
