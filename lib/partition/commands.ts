@@ -11,7 +11,7 @@
 
 import * as t from "../base/encoding/codec.ts";
 import { EARMARKS_LEVEL } from "../base/levels.ts";
-import { earmarkFields } from "../protocol/jobs/earmarks.ts";
+import { earmarkFields } from "../protocol/batch/earmark.ts";
 import { isErrorCode, TrilogError } from "../base/errors.ts";
 import { SINGLETON_JOBS_LEVEL } from "../base/levels.ts";
 import {

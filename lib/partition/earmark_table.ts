@@ -2,7 +2,7 @@
 
 import * as t from "../base/encoding/codec.ts";
 import type { Packable } from "../base/encoding/msgpack.ts";
-import { type Earmark, earmark } from "../protocol/jobs/earmarks.ts";
+import { type Earmark, earmark } from "../protocol/batch/earmark.ts";
 import type { CommandOf } from "./commands.ts";
 
 const stored = t.record({ reign: t.whole, earmarks: t.list(earmark) });

@@ -59,6 +59,7 @@ import { storeHttpMutants } from "./store_http.ts";
 import { ticketMutants } from "./tickets.ts";
 import { transactionMutants } from "./transactions.ts";
 import { lostAtWaitsMutants } from "./lost_at_waits.ts";
+import { earmarkMutants } from "./earmarks.ts";
 import { singletonMutants } from "./singletons.ts";
 import { lateCopyMutants } from "./late_copies.ts";
 import { workerMutants } from "./workers.ts";
@@ -104,6 +105,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...lateCopyMutants,
   ...lostAtWaitsMutants,
   ...singletonMutants,
+  ...earmarkMutants,
   ...jobFailureMutants,
   ...deadLetterMutants,
   ...jobModelMutants,

@@ -72,6 +72,7 @@ Deno.test("a retried request is answered with the current lease length", async (
     hasUnseenDeaths: false,
     guardsLibraryEntries: false,
     cancelling: null,
+    listAbove: 0,
   });
 });
 

@@ -27,6 +27,7 @@ import type {
 import { exactClock, SimClock } from "../../../lib/verify/sim/clock.ts";
 import { SimProcess } from "../../../lib/verify/sim/process.ts";
 import { Scheduler } from "../../../lib/verify/sim/scheduler.ts";
+import { EarmarkTable } from "../../../lib/partition/earmark_table.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
 import { ClusterTime } from "../../../lib/consensus/multiraft/time/cluster_time.ts";
 import { ValueHolds } from "../../../lib/coordinator/workflows/values/value_holds.ts";
@@ -88,6 +89,9 @@ export class WorkWorld extends VirtualTime {
   readonly warnings: string[] = [];
   /** The number of next reads that fail. */
   failingReads = 0;
+  /** The earmarks of the first partition. */
+  readonly earmarks = new EarmarkTable();
+  refusesFences = false;
 
   constructor(readonly settings: Partial<WorkSettings> = {}, partitions = 1) {
     super(60_000, new Scheduler(MICROTASK_TURNS));
@@ -118,7 +122,12 @@ export class WorkWorld extends VirtualTime {
       term,
       reign: term,
       appliedIndex: () => this.index,
-      fence: () => Promise.resolve([]),
+      fence: async () => {
+        await sleep(clock, this.readMs);
+        if (this.refusesFences) throw new TrilogError("disk_full", "Cannot fence: test");
+        this.earmarks.fence(term);
+        return this.earmarks.list();
+      },
       isOver,
       level: () => this.level,
       barrier: () =>

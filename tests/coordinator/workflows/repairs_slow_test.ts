@@ -78,6 +78,8 @@ Deno.test("a rerun by address that is repeated adds no second job", () =>
 
     const again = await app.orders.rerun({ id: "a" });
     await app.orders.cancel(again.address);
+    // A job that has started its child ends after that child.
+    await wait(1_000);
     assertEquals((await app.orders.rerun({ id: "a" })).duplicate, false);
   }));
 

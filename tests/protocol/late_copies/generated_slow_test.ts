@@ -112,6 +112,7 @@ const NOT_REPLAYED: Readonly<Record<string, string>> = {
   "manager.offer_users": "it is sent only in a cluster with users",
   "broker.share_disk": "it is sent only between the cores of a server",
   "broker.append_history": "its copy is appended, and the search's tests show that readers skip it",
+  "broker.fence_earmarks": "it follows a failover, and the tests of earmarks repeat it",
   "broker.release": "it is sent only to rebuild a damaged replica",
   "group.commands": "only the clients of a bank or a separate store send it",
   "node.join": "it is sent only when a manager is added",

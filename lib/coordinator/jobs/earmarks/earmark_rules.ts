@@ -1,4 +1,4 @@
-/** PURE. These rules say which groups, messages and requests may have earmarks. */
+/** These rules say which groups, messages and requests may have earmarks. */
 
 import { readBatchHeader } from "../../../protocol/batch/batch_header.ts";
 import { type BatchRecord, recordsOf } from "../../../protocol/batch/batch_reader.ts";

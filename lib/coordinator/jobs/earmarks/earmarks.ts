@@ -10,7 +10,7 @@ import type { Timer } from "../../../base/time/clock.ts";
 import type { CommandOf } from "../../../partition/commands.ts";
 import type { BatchRecord } from "../../../protocol/batch/batch_reader.ts";
 import type { PartitionRef } from "../../../protocol/coordinators.ts";
-import type { Earmark } from "../../../protocol/jobs/earmarks.ts";
+import type { Earmark } from "../../../protocol/batch/earmark.ts";
 import { type CoordinatorLeadership, leaderLimitsOf } from "../../leadership.ts";
 import { mustAwaitSameId } from "../../workflows/replacements.ts";
 import type { StepTracker } from "../../workflows/step_tracker.ts";

@@ -10,7 +10,7 @@ import { TrilogError } from "../../../base/errors.ts";
 import { EARMARKS_LEVEL } from "../../../base/levels.ts";
 import { sentence } from "../../../base/text/sentence.ts";
 import type { BatchRecord } from "../../../protocol/batch/batch_reader.ts";
-import type { Earmark } from "../../../protocol/jobs/earmarks.ts";
+import type { Earmark } from "../../../protocol/batch/earmark.ts";
 import type { Delivery, WorkSettings } from "../../../protocol/jobs/work.ts";
 import { groupNoun } from "../../../protocol/nouns.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";

@@ -92,7 +92,7 @@ const codes = {
   wake: 27,
   /**
    * Like `lease`, for jobs that have never been delivered. The change names the id of the delivery,
-   * because a coordinator of 0.10.0 may have sent the jobs before this entry was written.
+   * because the jobs may have been sent before this entry was written.
    */
   early_lease: 28,
   /** Suspended jobs and their waits get a later deadline. It requires feature level 5. */

@@ -556,6 +556,7 @@ const jobIdAndScheduleRows: readonly Row[] = [
   row(CONSUME, protocol.forgetIdsMethod, { idHash, beforeOffset: 0 }),
   internal(protocol.appendTickMethod.name),
   internal(protocol.appendOutboxMethod.name),
+  internal(protocol.fenceEarmarksMethod.name),
   internal(protocol.appendChunksMethod.name),
   internal(protocol.fetchChunksMethod.name),
   internal(protocol.createValuePartitionsMethod.name),

@@ -1,0 +1,182 @@
+/** A coordinator sends an earmarked job when its message is committed, and only if the job may start. */
+
+import { assert, assertEquals } from "@std/assert";
+import { EXPIRES_HEADER, ID_HEADER, NOT_BEFORE_HEADER } from "../../../../lib/protocol/mod.ts";
+import { ONLY_GROUP_HEADER } from "../../../../lib/protocol/jobs/only_group.ts";
+import { successionHeader } from "../../../../lib/protocol/jobs/singletons.ts";
+import { resultOf } from "../work_world.ts";
+import { EarmarkWorld, QUEUE } from "./earmark_world.ts";
+
+const STEPS = { steps: true, keepResultsMs: 60_000 };
+
+Deno.test("earmarks: a job starts before any entry, and its outcome waits for its admission", async () => {
+  const world = await EarmarkWorld.start(STEPS);
+  const poll = await world.poll("a", 1);
+  await world.add();
+  const [job] = poll.response.jobs;
+  assertEquals([job.offset, job.attempt, job.steps !== null, world.jobs.next], [0, 1, true, 0]);
+  const { lost } = await world.settle(world.send("a", { results: [resultOf(job, "done")] }));
+  assertEquals([lost, world.jobs.oldestOpen], [[], 1]);
+});
+
+Deno.test("earmarks: the jobs of a busy queue wait neither for a round nor for each other", async () => {
+  const world = await EarmarkWorld.start();
+  let poll = await world.poll("a", 1);
+  for (let offset = 0; offset < 60; offset += 2) {
+    const commits = [world.append(), world.append()];
+    commits[0]();
+    await world.run(1);
+    assertEquals(poll.offsets, [offset]);
+    // The second job is committed while its worker has no request.
+    commits[1]();
+    await world.run(12);
+    assertEquals((await world.poll("a", offset + 2)).offsets, [offset + 1]);
+    poll = await world.poll("a", offset + 3);
+  }
+});
+
+Deno.test("earmarks: a job goes to another worker if its own does not ask again", async () => {
+  const world = await EarmarkWorld.start();
+  await world.poll("a", 1);
+  await world.add();
+  await world.add();
+  await world.run(500);
+  assertEquals(world.jobs.at(1).state, "waiting");
+  const other = await world.poll("b", 1);
+  await world.run(200);
+  assertEquals([other.offsets, other.response.jobs[0].attempt], [[1], 1]);
+});
+
+const FAR = `${2 ** 45}`;
+const HEADERS = {
+  "a delay": { [NOT_BEFORE_HEADER]: FAR },
+  "an expiry": { [EXPIRES_HEADER]: FAR },
+  "a predecessor": {
+    [ID_HEADER]: "x",
+    [successionHeader({ kind: "wait", offset: 0 }).key]: "wait 0",
+  },
+  "another group": { [ONLY_GROUP_HEADER]: `${QUEUE}/other` },
+};
+for (const [name, headers] of Object.entries(HEADERS)) {
+  Deno.test(`earmarks: a job with ${name} gets none`, async () => {
+    const world = await EarmarkWorld.start();
+    await world.poll("a", 1);
+    await world.add(headers);
+    assertEquals(world.earmarks.list(), []);
+  });
+}
+
+const WITHOUT = {
+  "an order": [{ ordered: true }],
+  "a concurrency limit": [{ concurrency: 5 }],
+  "a rate": [{ rateLimit: 100, ratePeriodMs: 1_000 }],
+  "a worker without a free slot": [{}, { immediate: 0 }],
+  "a worker that cannot list its jobs": [{}, { knowsEarmarks: false }],
+};
+for (const [name, [settings, request]] of Object.entries(WITHOUT)) {
+  Deno.test(`earmarks: a queue with ${name} gets none`, async () => {
+    const world = await EarmarkWorld.start(settings);
+    await world.poll("a", 1, request);
+    await world.add();
+    assertEquals(world.earmarks.list(), []);
+  });
+}
+
+Deno.test("earmarks: a request never gets more jobs than it starts at once", async () => {
+  const world = await EarmarkWorld.start();
+  await world.poll("a", 1);
+  for (const commit of [world.append(), world.append(), world.append()]) commit();
+  assertEquals((await world.poll("a", 2, { immediate: 1 })).offsets, [1]);
+});
+
+Deno.test("earmarks: a job overtakes neither an unscanned nor a due one", async () => {
+  for (const waitMs of [0, 500]) {
+    const world = await EarmarkWorld.start();
+    await world.poll("a", 1);
+    const [first, second] = [world.append(), world.append({ [EXPIRES_HEADER]: FAR })];
+    const third = world.append();
+    first();
+    second();
+    await world.run(waitMs);
+    third();
+    const poll = await world.poll("a", 2);
+    await world.run(500);
+    assertEquals(poll.offsets[0], 1);
+  }
+});
+
+Deno.test("earmarks: a duplicate starts nothing, and a hanging append delays no request", async () => {
+  const world = await EarmarkWorld.start();
+  const poll = await world.poll("a", 1, { maxWaitMs: 500 });
+  world.append()({ isDuplicate: true });
+  world.append();
+  await world.run(600);
+  assertEquals([poll.offsets, world.earmarks.list()], [[], []]);
+});
+
+Deno.test("earmarks: a job that a round has taken is not sent again", async () => {
+  const world = await EarmarkWorld.start();
+  const polls = [await world.poll("b", 1, { maxWaitMs: 1 }), await world.poll("a", 1)];
+  await world.run(100);
+  const hear = world.append()({ isHeard: false });
+  await world.poll("a", 2, { maxJobs: 0 });
+  polls.push(await world.poll("b", 2));
+  await world.run(30);
+  polls.push(await world.poll("a", 3));
+  hear();
+  await world.run(500);
+  assertEquals(polls.flatMap(({ offsets }) => offsets ?? []), [0]);
+});
+
+Deno.test("earmarks: none is used while a pause is being committed", async () => {
+  const world = await EarmarkWorld.start();
+  const poll = await world.poll("a", 1);
+  const commit = world.append();
+  const pausing = world.leader.registration.setPaused(QUEUE, true);
+  await world.run(10);
+  commit();
+  await world.settle(pausing);
+  assertEquals(poll.offsets, null);
+});
+
+Deno.test("earmarks: a lost response costs no attempt, even before the job is admitted", async () => {
+  const world = await EarmarkWorld.start();
+  await world.poll("a", 1);
+  await world.add();
+  const poll = await world.poll("a", 2, { leased: [] });
+  await world.run(500);
+  assertEquals(poll.response.jobs.map(({ offset, attempt }) => [offset, attempt]), [[0, 1]]);
+});
+
+Deno.test("earmarks: a job returns if its lease expires before it is admitted", async () => {
+  const world = await EarmarkWorld.start({ leaseMs: 1_000 });
+  await world.run(3_000);
+  await world.poll("a", 1);
+  world.unreadablePartition = 0;
+  await world.run(200);
+  await world.add();
+  await world.run(3_000);
+  world.unreadablePartition = null;
+  await world.run(3_000);
+  assertEquals(world.jobs.at(0).state, "waiting");
+});
+
+Deno.test("earmarks: a follower does not cancel a job that has just started", async () => {
+  const world = await EarmarkWorld.start(STEPS);
+  await world.poll("a", 1);
+  await world.add({ [ID_HEADER]: "x" });
+  const owner = world.machine.sharePartitionsOf(QUEUE)[0];
+  await world.settle(world.leader.settleStart(owner, 0));
+  assertEquals(world.jobs.at(0).state, "leased");
+
+  const commit = world.append({ [ID_HEADER]: "y" });
+  await world.poll("a", 2);
+  const late = world.append({ [ID_HEADER]: "z" });
+  commit();
+  await world.run(500);
+  const poll = await world.poll("a", 3);
+  await world.settle(world.leader.settleStart(owner, 2));
+  late();
+  await world.run(1);
+  assert(poll.response === null, "only a round may start a job whose follower has been announced");
+});
