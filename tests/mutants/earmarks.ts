@@ -205,10 +205,10 @@ export const earmarkMutants: readonly Mutant[] = [
   },
   {
     name: "covered-request-releases-adopted-job",
-    file: `${JOBS}/requests/lost_responses.ts`,
-    find: ": served >= request.sequence",
-    put: ": false",
-    breaks: "A job is released although a deposed coordinator can still send it.",
+    file: `${JOBS}/requests/worker_reports.ts`,
+    find: "?? 0) >= sequence) return;",
+    put: "?? 0) === sequence) return;",
+    breaks: "A delayed list releases a job that its worker is running.",
     killers: FAILOVER,
   },
   {

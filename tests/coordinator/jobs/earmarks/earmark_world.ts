@@ -73,6 +73,13 @@ export class EarmarkWorld extends WorkWorld {
     await this.run(1);
   }
 
+  /** Keeps the scan from reading for a second. */
+  async delayScan() {
+    this.unreadablePartition = 0;
+    await this.run(200);
+    this.clock.after(800, () => this.unreadablePartition = null);
+  }
+
   /** Elects a new leader, and returns the old one, which has not noticed that. */
   depose() {
     const old = this.leader;

@@ -52,9 +52,18 @@ Deno.test("earmarks: a request that an earmark covers neither gets nor releases 
   }
 });
 
+Deno.test("earmarks: a delayed list does not release a job that its worker has renewed", async () => {
+  const { world, job } = await afterLostEntry();
+  await world.settle(world.send("a", { leased: [job] }));
+  await world.poll("a", 1, { leased: [], maxJobs: 0 });
+  await world.run(500);
+  assertEquals(world.jobs.at(0).state, "leased");
+});
+
 Deno.test("earmarks: a deposed coordinator sends nothing above the earmark's sequence numbers", async () => {
   const world = await EarmarkWorld.start();
   await world.poll("a", 1);
+  await world.delayScan();
   const hear = world.append()({ isHeard: false });
   const poll = await world.poll("a", world.earmarks.list()[0].lastSequence + 1);
   hear();

@@ -12,6 +12,8 @@ const STEPS = { steps: true, keepResultsMs: 60_000 };
 Deno.test("earmarks: a job starts before any entry, and its outcome waits for its admission", async () => {
   const world = await EarmarkWorld.start(STEPS);
   const poll = await world.poll("a", 1);
+  await world.delayScan();
+  await world.run(400);
   await world.add();
   const [job] = poll.response.jobs;
   assertEquals([job.offset, job.attempt, job.steps !== null, world.jobs.next], [0, 1, true, 0]);
@@ -19,21 +21,24 @@ Deno.test("earmarks: a job starts before any entry, and its outcome waits for it
   assertEquals([lost, world.jobs.oldestOpen], [[], 1]);
 });
 
-Deno.test("earmarks: the jobs of a busy queue wait neither for a round nor for each other", async () => {
-  const world = await EarmarkWorld.start();
-  let poll = await world.poll("a", 1);
-  for (let offset = 0; offset < 60; offset += 2) {
-    const commits = [world.append(), world.append()];
-    commits[0]();
-    await world.run(1);
-    assertEquals(poll.offsets, [offset]);
-    // The second job is committed while its worker has no request.
-    commits[1]();
-    await world.run(12);
-    assertEquals((await world.poll("a", offset + 2)).offsets, [offset + 1]);
-    poll = await world.poll("a", offset + 3);
-  }
-});
+for (const entryMs of [3, 100]) {
+  Deno.test(`earmarks: the jobs of a busy queue wait for no round of ${entryMs} ms`, async () => {
+    const world = await EarmarkWorld.start();
+    world.entryMs = entryMs;
+    let poll = await world.poll("a", 1);
+    for (let offset = 0; offset < 60; offset += 2) {
+      const commits = [world.append(), world.append()];
+      commits[0]();
+      await world.run(1);
+      assertEquals(poll.offsets, [offset]);
+      // The second job is committed while its worker has no request.
+      commits[1]();
+      await world.run(15);
+      assertEquals((await world.poll("a", offset + 2)).offsets, [offset + 1]);
+      poll = await world.poll("a", offset + 3);
+    }
+  });
+}
 
 Deno.test("earmarks: a job goes to another worker if its own does not ask again", async () => {
   const world = await EarmarkWorld.start();
@@ -142,9 +147,11 @@ Deno.test("earmarks: none is used while a pause is being committed", async () =>
 Deno.test("earmarks: a lost response costs no attempt, even before the job is admitted", async () => {
   const world = await EarmarkWorld.start();
   await world.poll("a", 1);
+  await world.delayScan();
+  await world.run(400);
   await world.add();
   const poll = await world.poll("a", 2, { leased: [] });
-  await world.run(500);
+  await world.run(2_000);
   assertEquals(poll.response.jobs.map(({ offset, attempt }) => [offset, attempt]), [[0, 1]]);
 });
 
