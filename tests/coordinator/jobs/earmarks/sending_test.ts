@@ -146,13 +146,15 @@ Deno.test("earmarks: none is used while a pause is being committed", async () =>
 
 Deno.test("earmarks: a lost response costs no attempt, even before the job is admitted", async () => {
   const world = await EarmarkWorld.start();
-  await world.poll("a", 1);
-  await world.delayScan();
-  await world.run(400);
+  const first = await world.poll("a", 1);
   await world.add();
-  const poll = await world.poll("a", 2, { leased: [] });
+  await world.run(20);
+  await world.poll("a", 2);
+  await world.add();
+  const outcome = { results: first.response.jobs.map((job) => resultOf(job, "done")) };
+  const poll = await world.poll("a", 3, { ...outcome, leased: [] });
   await world.run(2_000);
-  assertEquals(poll.response.jobs.map(({ offset, attempt }) => [offset, attempt]), [[0, 1]]);
+  assertEquals(poll.response.jobs.map(({ offset, attempt }) => [offset, attempt]), [[1, 1]]);
 });
 
 Deno.test("earmarks: a job returns if its lease expires before it is admitted", async () => {
