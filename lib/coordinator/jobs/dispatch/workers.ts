@@ -56,6 +56,8 @@ export class Worker {
   hasLeft = false;
   /** Whether the last response allowed the worker to prefetch jobs. */
   mayPrefetch = true;
+  /** The number of jobs that the worker has ever received. */
+  receivedJobs = 0;
   /** The jobs that the worker holds, in the order of their `timedFromMs`. */
   readonly jobs = new Set<LeasedJob>();
   /** The response to the worker's last request for jobs. A retry gets the same response. */
@@ -182,6 +184,7 @@ export class Workers {
     // The lease starts when the worker receives the job, however long its request has waited.
     const worker = this.recordContact(receiver.key, sinceMs, () => receiver);
     worker.leaseMs = Math.min(worker.leaseMs ?? leaseMs, leaseMs);
+    worker.receivedJobs += deliveries.length;
     for (const one of deliveries) {
       const { sharePartition, offset, delivery, timestampMs = null, keySource = null } = one;
       let leases = this.leases.get(sharePartition);
