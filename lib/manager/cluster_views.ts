@@ -8,6 +8,7 @@ import { isValidName } from "../base/limits.ts";
 import type { Call } from "../consensus/net/rpc.ts";
 import type { NodeStatus } from "../consensus/node/protocol.ts";
 import { requireClusterId } from "./metadata/brokers.ts";
+import { nearRackStatuses } from "./metadata/near_rack_view.ts";
 import { replicationFactorOf } from "./metadata/replication_factor.ts";
 import { replicaCountOf } from "./metadata/replica_count.ts";
 import { brokerStatuses, brokersView, partitionStatuses, topicsView } from "./metadata/views.ts";
@@ -178,6 +179,8 @@ export class ClusterViews {
         rack: state.leaderRack,
         onProbation: [...state.brokers.keys()].filter((id) => state.isOnProbation(id)).sort(),
       },
+      isLeaderRackOff: state.isFollowingOff,
+      nearRacks: nearRackStatuses(state, this.options.leadership.logTimeMs()),
     };
   }
 }

@@ -1,6 +1,7 @@
 /**
- * This module ends the probations of brokers in the leader rack (`./metadata/leader_rack.ts`). It
- * runs on the leader of the managers. A new leader restarts the count, which can only delay a return.
+ * This module ends the probations of brokers in the leader rack or a near rack
+ * (`./metadata/leader_rack.ts`). It runs on the leader of the managers. A new leader restarts the count,
+ * which can only delay a return.
  */
 
 import { BackgroundTasks } from "../base/async/background_tasks.ts";

@@ -16,6 +16,7 @@ export * from "./topics/epoch_offsets.ts";
 export * from "./groups/groups.ts";
 export * from "./cluster/history.ts";
 export * from "./coordinators.ts";
+export * from "./jobs/proximity.ts";
 export * from "./jobs/dead_letters.ts";
 export * from "./jobs/delays.ts";
 export * from "./jobs/job_history.ts";

@@ -12,9 +12,9 @@ Deno.test("leader-rack sets, shows and clears the rack, and refuses an unknown o
   const options = { ...serversOptions(3), racks: 3, maintenance, hasOracles: false };
   const cluster = await VirtualCluster.start(1, options);
   const { client } = cluster.program;
-  const run = async ({ rack = undefined, clear = false, json = false } = {}) => {
+  const run = async ({ rack = undefined, clear = false, off = false, json = false } = {}) => {
     const terminal = new FakeTerminal();
-    const invocation = { flags: { clear }, args: { rack }, terminal, json };
+    const invocation = { flags: { clear, off }, args: { rack }, terminal, json };
     await cluster.settle(showLeaderRack(invocation, managerCaller(client.managers)));
     return json ? JSON.parse(terminal.stdout) : terminal.stdout;
   };
@@ -30,7 +30,8 @@ Deno.test("leader-rack sets, shows and clears the rack, and refuses an unknown o
     await run({ json: true }),
     { rack, partitions: 19, ledInRack: 19, onProbation: [], reason: null },
   );
-  assertEquals(await run({ clear: true, json: true }), { rack: null });
+  assertMatch(await run({ off: true }), /^leader rack: off/);
+  assertEquals(await run({ clear: true, json: true }), { rack: null, isOff: false, nearRacks: [] });
 });
 
 Deno.test("leader-rack refuses wrong arguments before it connects", async () => {

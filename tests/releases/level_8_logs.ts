@@ -30,7 +30,7 @@ const registerInRack: Action<MetadataMachine> = (random, { state }, { index }) =
 
 const chooseRack: Action<MetadataMachine> = (random) => {
   const rack = random.pick([...RACKS, ...RACKS, null, "north"]);
-  return { bytes: encodeCommand(setLeaderRack, { rack }), feature: "a leader rack" };
+  return { bytes: encodeCommand(setLeaderRack, { rack, isOff: false }), feature: "a leader rack" };
 };
 
 const relax: Action<MetadataMachine> = (random, { state: { probations } }, { term }) => {

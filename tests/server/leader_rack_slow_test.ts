@@ -28,7 +28,7 @@ async function ledFromOneRack() {
     await cluster.runTo(cluster.nowMs + ms, () => led() > 0);
     assertEquals(led(), 0);
   };
-  const request = { requestId: "set", rack: server.rack };
+  const request = { requestId: "set", rack: server.rack, isOff: false };
   await cluster.settle(client.managers.request(setLeaderRackMethod, request, 5_000));
   await untilLed(10_000);
   await cluster.run(2_000);

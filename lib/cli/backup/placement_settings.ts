@@ -21,24 +21,28 @@ const CHANGE_MS = 5_000;
 interface Placement {
   readonly replicaCount: number | null;
   readonly leaderRack: string | null;
+  readonly isLeaderRackOff: boolean;
 }
 
 /** Omits the settings below their level, so that they keep no older cluster from restoring the file. */
 export async function readPlacement(client: Client, maxLevel: number): Promise<Placement> {
   const level = Math.min(maxLevel, await clusterLevel(client.managers));
-  if (level < SAVED_PLACEMENT_LEVEL) return { replicaCount: null, leaderRack: null };
+  if (level < SAVED_PLACEMENT_LEVEL) {
+    return { replicaCount: null, leaderRack: null, isLeaderRackOff: false };
+  }
   const request = { consistency: "linearizable" } as const;
   const status = await client.managers.request(clusterStatusMethod, request, REQUEST_MS);
   return {
     replicaCount: status.replicaCount === limits.partitionReplicas ? null : status.replicaCount,
     leaderRack: status.leaderRack?.rack ?? null,
+    isLeaderRackOff: status.isLeaderRackOff,
   };
 }
 
 /** Returns a warning for each setting that the cluster refuses, as for the lack of servers. */
 export async function restorePlacement(
   client: Client,
-  { replicaCount: count, leaderRack: rack }: Placement,
+  { replicaCount: count, leaderRack: rack, isLeaderRackOff: isOff }: Placement,
 ): Promise<string[]> {
   const warnings: string[] = [];
   const warnOf = (setting: string, words: string) => (thrown: unknown) => {
@@ -52,10 +56,10 @@ export async function restorePlacement(
     await client.managers.request(setReplicaCountMethod, request, CHANGE_MS)
       .catch(warnOf("number of replicas", `replicas ${count}`));
   }
-  if (rack !== null) {
-    const request = { requestId: client.newRequestId(), rack };
+  if (rack !== null || isOff) {
+    const request = { requestId: client.newRequestId(), rack, isOff };
     await client.managers.request(setLeaderRackMethod, request, CHANGE_MS)
-      .catch(warnOf("leader rack", `leader-rack ${argumentWord(rack)}`));
+      .catch(warnOf("leader rack", `leader-rack ${rack === null ? "--off" : argumentWord(rack)}`));
   }
   return warnings;
 }

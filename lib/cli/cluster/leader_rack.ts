@@ -2,14 +2,15 @@
 
 import { TrilogError } from "../../base/errors.ts";
 import { leaderRackOf, leaderRackText } from "../../monitor/explain/reports/leader_rack.ts";
+import { nearRackLines } from "../../monitor/explain/reports/near_racks.ts";
 import { setLeaderRackMethod } from "../../protocol/mod.ts";
 import type { Invocation } from "../../terminal/command.ts";
 import { printResult } from "../../terminal/terminal.ts";
 import { type ManagerCall, newRequestId, readCurrentStatus } from "../shared/managers_client.ts";
 
 export async function showLeaderRack(
-  { flags: { clear }, args: { rack }, ...output }: Invocation<
-    { readonly clear: boolean },
+  { flags: { clear, off }, args: { rack }, ...output }: Invocation<
+    { readonly clear: boolean; readonly off: boolean },
     { readonly rack: string | undefined }
   >,
   callManager: ManagerCall,
@@ -17,14 +18,25 @@ export async function showLeaderRack(
   const usage = (reason: string) =>
     new TrilogError("usage", `Cannot set the leader rack: ${reason}`);
   if (rack !== undefined && clear) throw usage("give either a rack or --clear");
+  if (off && (rack !== undefined || clear)) throw usage("give --off without a rack or --clear");
   if (rack !== undefined && !/^[!-~]{1,249}$/.test(rack)) {
     throw usage("that is not the name of a rack. `trilog cluster status` shows the racks");
   }
-  if (rack !== undefined || clear) {
-    await callManager(setLeaderRackMethod, { requestId: newRequestId(), rack: rack ?? null });
+  if (rack !== undefined || clear || off) {
+    const request = { requestId: newRequestId(), rack: rack ?? null, isOff: off };
+    await callManager(setLeaderRackMethod, request);
   }
-  const report = leaderRackOf(await readCurrentStatus(callManager));
-  if (report === null) return await printResult(output, { rack: null }, "no leader rack is set");
+  const status = await readCurrentStatus(callManager);
+  const report = leaderRackOf(status);
+  if (report === null) {
+    const { nearRacks, isLeaderRackOff: isOff } = status;
+    const lines = [...isOff ? [] : ["no leader rack is set"], ...nearRackLines(status)];
+    return await printResult(
+      output,
+      { rack: null, isOff, nearRacks: nearRacks ?? [] },
+      lines.join("\n"),
+    );
+  }
   const text = rack === undefined
     ? leaderRackText(report)
     : `leader rack: ${report.rack}. \`trilog cluster leader-rack\` shows how many leaders are there`;

@@ -23,6 +23,7 @@ import { faultToleranceOf } from "../../monitor/explain/reports/fault_tolerance.
 import { brokenLinksOf, impairmentsOf } from "../../monitor/explain/findings/fitness_findings.ts";
 import { loneWritersOf } from "../../monitor/explain/findings/second_replica_findings.ts";
 import { growthOf } from "../../monitor/explain/reports/growth.ts";
+import { nearRackLines } from "../../monitor/explain/reports/near_racks.ts";
 import { leaderRackOf, leaderRackText } from "../../monitor/explain/reports/leader_rack.ts";
 import { rackToleranceOf } from "../../monitor/explain/reports/rack_tolerance.ts";
 import { storeUsageOf, usageText } from "../../monitor/explain/findings/store_findings.ts";
@@ -109,7 +110,8 @@ function rackLines(status: ClusterStatus): string[] {
 
 function leaderRackLines(status: ClusterStatus, width: number): string[] {
   const report = leaderRackOf(status);
-  return report === null ? [] : wrapped(leaderRackText(report), width);
+  const lines = report === null ? nearRackLines(status) : [leaderRackText(report)];
+  return lines.flatMap((line) => wrapped(line, width));
 }
 
 /** Describes the key-value store, if the cluster has one. */
@@ -176,6 +178,7 @@ export function statusObject(
     rackTolerance: stale ? null : rackToleranceOf(status),
     ...otherFields,
     leaderRack: leaderRackOf(status),
+    nearRacks: status.nearRacks ?? [],
     brokers: brokers.map((broker) => ({ ...broker, state: brokerState(broker, status, stale) })),
     partitions: rows.filter(isUserPartition),
     homes: internalRows.filter((row) => !isValuePartition(row)),

@@ -65,6 +65,10 @@ export class Routing {
     return this.metadata?.clusterId ?? null;
   }
 
+  get brokers(): ClusterMetadata["brokers"] {
+    return this.metadata?.brokers ?? [];
+  }
+
   /**
    * All managers, with the leader first. The list is empty before any metadata has been received.
    */

@@ -5,6 +5,7 @@ import type { Managers } from "../connection/managers.ts";
 import type { EarlyStops } from "../early_stops.ts";
 import type { LogWriter } from "../logs/log_writer.ts";
 import type { Tracing } from "../tracing/tracing.ts";
+import type { Proximity } from "./proximity.ts";
 import type { ValueOptions } from "../values/value_options.ts";
 
 /**
@@ -74,6 +75,8 @@ export interface WorkAccess extends PartitionRequests {
   readonly tracing?: Tracing | undefined;
   /** @internal */
   readonly logWriter?: LogWriter | undefined;
+  /** @internal */
+  readonly proximity?: Proximity | undefined;
   /** @internal */
   readonly isClosed?: boolean | undefined;
   /** @internal */

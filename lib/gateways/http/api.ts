@@ -14,6 +14,7 @@ import { resultHandlers } from "./routes/result_routes.ts";
 import { stepHandlers } from "./routes/step_routes.ts";
 import { groupHandlers } from "./routes/group_routes.ts";
 import { jobHistoryHandlers } from "./routes/job_history_routes.ts";
+import { proximityHandlers } from "./routes/proximity_routes.ts";
 import { jobLogHandlers } from "./routes/job_log_routes.ts";
 import { type HttpResponse, success, text } from "./message.ts";
 import { messageHandlers } from "./routes/message_routes.ts";
@@ -115,6 +116,7 @@ export class HttpApi extends HttpRouter {
       ...partitionHandlers(client),
       ...workHandlers(client),
       ...jobLogHandlers(client),
+      ...proximityHandlers(client),
       ...groupHandlers(client),
       ...resultHandlers(client),
       ...searchHandlers(client),

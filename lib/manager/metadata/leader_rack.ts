@@ -1,8 +1,8 @@
 /**
  * MACHINE. This module defines the leader rack, whose brokers should lead all partitions, and the
- * probation that keeps leaderships away from one of them after it has failed. The leader of the
- * managers moves the leaders (`leader_planner.ts`) and times the probations
- * (`../probation_timer.ts`).
+ * probation that keeps leaderships away from one of them after it has failed. The brokers of near
+ * racks (`near_racks.ts`) have the same probation. The leader of the managers moves the leaders
+ * (`leader_planner.ts`) and times the probations (`../probation_timer.ts`).
  */
 
 import * as t from "../../base/encoding/codec.ts";
@@ -11,23 +11,38 @@ import { limits } from "../../base/limits.ts";
 import { setLeaderRackMethod } from "../../protocol/cluster/maintenance.ts";
 import { change, leaderChange } from "./command.ts";
 import { assignReplicas } from "./moves.ts";
+import { demoteInNearRack, isInNearRack, mayFollow, withdraw } from "./near_racks.ts";
 import { cheapest, leaderRankOf, withLeader } from "./placement.ts";
-import { kindOf, type MetadataState, type MetadataView, type Partition } from "./state.ts";
+import {
+  type Broker,
+  kindOf,
+  type MetadataState,
+  type MetadataView,
+  type Partition,
+} from "./state.ts";
 import { usableLoads } from "./topics.ts";
 import { refusal } from "../../base/refusals/refusal.ts";
 
-/** It also ends all probations, so an operator who has repaired a server need not wait. */
+/** It also ends all probations and bars, so an operator who has repaired a server need not wait. */
 export const setLeaderRack = change({
   name: "cluster.set_leader_rack",
   since: LEADER_RACK_LEVEL,
   act: "set the leader rack",
-  audit: ({ rack }) => rack === null ? "clear the leader rack" : `set the leader rack to ${rack}`,
+  audit({ rack, isOff }) {
+    if (rack !== null) return `set the leader rack to ${rack}`;
+    return isOff ? "turn the leader rack off" : "clear the leader rack";
+  },
   fields: setLeaderRackMethod.fields,
-  apply(state, { rack }) {
+  apply(state, { rack, isOff }) {
     if (rack !== null) refuseUnknownRack(state, rack);
     state.touch(false);
     state.leaderRack = rack;
+    state.isFollowingOff = rack === null && isOff;
     state.probations.clear();
+    state.overloads.clear();
+    // With a leader rack, the planner chooses all leaders anyway.
+    if (rack !== null) state.nearRacks.clear();
+    else if (!mayFollow(state)) withdraw(state, [...state.nearRacks.keys()]);
   },
 });
 
@@ -53,21 +68,26 @@ export const relaxProbation = leaderChange({
   },
 });
 
-/** Starts or restarts the probation of a broker that has failed, if it is in the leader rack. */
+function isFavoured(state: MetadataView, broker: Broker | undefined): broker is Broker {
+  return broker !== undefined && (broker.rack === state.leaderRack || isInNearRack(state, broker));
+}
+
+/** Starts or restarts the probation of a failed broker, if it is in the leader rack or a near one. */
 export function recordFailure(state: MetadataState, replicaId: string): void {
   const broker = state.brokerOf(replicaId);
-  if (broker === undefined || broker.rack !== state.leaderRack) return;
+  if (!isFavoured(state, broker)) return;
   const earlier = state.probations.get(broker.id);
   // One failure is noticed in several ways, so only a failure after a probation is a relapse.
   const relapses = earlier === undefined ? 0 : earlier.relapses + Number(!earlier.isActive);
   state.touch(true);
   const { version } = state;
   state.probations.set(broker.id, { broker: broker.id, isActive: true, relapses, version });
-  demote(state, replicaId);
+  if (state.leaderRack === null) demoteInNearRack(state, replicaId);
+  else demote(state, replicaId);
 }
 
 /**
- * Applies reports through `apply`, and records the failure of each broker in the leader rack that
+ * Applies reports through `apply`, and records the failure of each broker of such a rack that
  * has thereby lost most of its leaderships. Nothing else reveals a short loss of the network.
  */
 export function watchingLeaders(
@@ -75,10 +95,10 @@ export function watchingLeaders(
   reports: readonly { readonly raftGroupId: string }[],
   apply: () => void,
 ): void {
-  if (state.leaderRack === null) return apply();
+  if (state.leaderRack === null && state.nearRacks.size === 0) return apply();
   const settled = reports.flatMap(({ raftGroupId }) => state.recordOf(raftGroupId) ?? [])
     .filter(({ leader, replicas }) => leader === replicas[0])
-    .filter(({ replicas }) => state.brokerOf(replicas[0])?.rack === state.leaderRack);
+    .filter(({ replicas }) => isFavoured(state, state.brokerOf(replicas[0])));
   apply();
   const lost = settled.filter(({ raftGroupId }) => hasOtherLeader(state.recordOf(raftGroupId)!));
   for (const replicaId of new Set(lost.map(({ replicas }) => replicas[0]))) {

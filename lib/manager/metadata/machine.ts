@@ -39,6 +39,7 @@ import {
 import { setMinReplicas } from "./replication_factor.ts";
 import { setReplicaCount } from "./replica_count.ts";
 import { relaxProbation, setLeaderRack } from "./leader_rack.ts";
+import { barOverloadedRack, chooseNearRack } from "./near_racks.ts";
 import { setDefaultRetention } from "./default_retention.ts";
 import { addAssignedPartitions, createAssignedTopic } from "./replica_assignments.ts";
 import { drain, removeBroker } from "./drains.ts";
@@ -110,6 +111,8 @@ const commandList: readonly AnyCommand[] = [
   setReplicaCount,
   setLeaderRack,
   relaxProbation,
+  chooseNearRack,
+  barOverloadedRack,
   setDefaultRetention,
   addUser,
   setPassword,
@@ -241,6 +244,9 @@ export class MetadataMachine implements StateMachine {
     if (this.current.refusals.size > 0) sizes.push(this.current.refusals.size);
     const { leaderRack, probations } = this.current;
     if (leaderRack !== null) sizes.push(crc32c(utf8(leaderRack)), probations.size);
+    const { isFollowingOff, nearRacks, overloads } = this.current;
+    if (isFollowingOff) sizes.push(3);
+    if (nearRacks.size + overloads.size > 0) sizes.push(nearRacks.size, overloads.size);
     const routine = backupRoutine ? [backupRoutine.everyMs, backupRoutine.storedAtMs ?? 0] : [];
     return mixOf(version, placementVersion, ...numbers, ...sizes, ...routine);
   }

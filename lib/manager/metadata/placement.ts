@@ -52,6 +52,11 @@ export function serverOf({ id, server }: Pick<Broker, "id" | "server">): string 
   return server === "" ? id : server;
 }
 
+/** Returns the rack of a broker. A server without one is a rack of its own. */
+export function rackOf({ rack, server }: Pick<PlacementBroker, "rack" | "server">): string {
+  return rack === "" ? server : rack;
+}
+
 /**
  * Returns the number of distinct servers, which is the number of replicas of one partition that
  * these brokers can hold.

@@ -42,6 +42,16 @@ export function queuesOf(state: MetadataView): Queues {
   return queues;
 }
 
+/** Returns the queues of each coordinator partition, including those with several partitions. */
+export function queueNamesByCoordinator(state: MetadataView): Map<number, string[]> {
+  const names = new Map<number, string[]>();
+  for (const [name, options] of state.topicOptions) {
+    const coordinator = followedCoordinator(name, 1, options);
+    if (coordinator !== null) names.getOrInsert(coordinator, []).push(name);
+  }
+  return names;
+}
+
 /** Returns copies of the brokers whose loads do not include the queues. */
 export function withoutQueues(brokers: readonly PlacementBroker[], queues: Queues): Load[] {
   const loads = new Map<string, Load>(brokers.map((broker) => [broker.replicaId, { ...broker }]));

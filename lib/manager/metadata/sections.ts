@@ -33,6 +33,7 @@ import { detachedUser } from "./users.ts";
 import {
   backupRoutineCodec,
   brokerCodec,
+  overloadCodec,
   probationCodec,
   recoveryCodec,
   registrationCodec,
@@ -145,4 +146,10 @@ export const sections: readonly Section[] = [
     add: (state, rack) => state.leaderRack = rack,
   })),
   optional(recordSection("probations", probationCodec, "broker", (state) => state.probations)),
+  optional(listSection("following_off", t.flag, {
+    all: ({ isFollowingOff }) => isFollowingOff ? [true] : [],
+    add: (state, isOff) => state.isFollowingOff = isOff,
+  })),
+  optional(valueSection("near_racks", t.token, t.label, (state) => state.nearRacks)),
+  optional(recordSection("overloads", overloadCodec, "rack", (state) => state.overloads)),
 ];

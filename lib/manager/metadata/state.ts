@@ -200,8 +200,17 @@ export const probationCodec = t.record({
   /** The metadata version in which the record last changed. */
   version: t.whole,
 });
-/** The recent failures of a broker in the leader rack; see `leader_rack.ts`. */
+/** The recent failures of a broker in the leader rack or in a near rack; see `leader_rack.ts`. */
 export type Probation = t.Decoded<typeof probationCodec>;
+
+export const overloadCodec = t.record({
+  rack: t.label,
+  /** The log timestamp until which the rack gets no queues. */
+  untilMs: t.whole,
+  relapses: t.whole,
+});
+/** The last overload of a rack that led queues; see `near_racks.ts`. */
+export type Overload = t.Decoded<typeof overloadCodec>;
 
 /** A partition with the topic it belongs to. */
 export interface PartitionInTopic {
@@ -309,7 +318,12 @@ export class MetadataState extends LevelOneGroupState {
   chosenReplicas: number | null = null;
   /** The rack whose brokers should lead, or null; see `leader_rack.ts`. */
   leaderRack: string | null = null;
-  /** The probations of registered brokers, by name. There are none without a leader rack. */
+  /** Whether an operator has forbidden near racks. */
+  isFollowingOff = false;
+  /** The racks that should lead some coordinator partitions, by Raft group id; see `near_racks.ts`. */
+  readonly nearRacks = new Map<string, string>();
+  readonly overloads = new Map<string, Overload>();
+  /** The probations of registered brokers, by name. */
   readonly probations = new Map<string, Probation>();
   /** The retention time for new topics, or 0 for no limit; see `default_retention.ts`. */
   defaultRetentionMs = 0;

@@ -4,6 +4,7 @@
  */
 
 import * as t from "../../base/encoding/codec.ts";
+import { NEAR_RACKS_LEVEL } from "../../base/levels.ts";
 import { COMPACTION_LEVEL } from "../../base/stored_levels.ts";
 import {
   changed,
@@ -44,7 +45,11 @@ export const setReplicaCountMethod = commandMethod(
 export const setLeaderRackMethod = commandMethod(
   "manager.set_leader_rack",
   MANAGERS_CHANGE,
-  { rack: t.nullable(t.label) },
+  {
+    rack: t.nullable(t.label),
+    /** Whether the leaders of queues stay spread, instead of following their workers. */
+    isOff: t.since(NEAR_RACKS_LEVEL, t.flag, false),
+  },
   changed,
 );
 

@@ -10,6 +10,7 @@ import {
   REPLICA_COUNT_LEVEL,
   RESUMABLE_RESTORES_LEVEL,
 } from "../../base/stored_levels.ts";
+import { NEAR_RACKS_LEVEL } from "../../base/levels.ts";
 import { limits } from "../../base/limits.ts";
 import { diskUsageFields } from "./disk_room.ts";
 import { queryMethod } from "../metadata.ts";
@@ -90,6 +91,18 @@ const partitionStatus = t.record({
 });
 export type PartitionStatus = t.Decoded<typeof partitionStatus>;
 
+const nearRackStatus = t.record({
+  /** A server without a rack is a rack of its own, with the server's name. */
+  rack: t.label,
+  /** The number of queues whose coordinators the rack should lead. */
+  queues: t.whole,
+  /** The names of its brokers that may not lead yet. */
+  onProbation: t.list(t.name),
+  /** The time for which it gets no queues after an overload, or 0. */
+  barredMs: t.whole,
+});
+export type NearRackStatus = t.Decoded<typeof nearRackStatus>;
+
 /**
  * Returns the cluster's status. A `stale` response comes from the manager that was asked, and lacks
  * the data that only the leader has.
@@ -117,5 +130,9 @@ export const clusterStatusMethod = queryMethod("manager.cluster_status", {
     t.nullable(t.record({ rack: t.label, onProbation: t.list(t.name) })),
     null,
   ),
+  /** The racks that lead queues because their workers are near, or null if there is none. */
+  nearRacks: t.since(NEAR_RACKS_LEVEL, t.nullable(t.list(nearRackStatus)), null),
+  /** Whether an operator has forbidden near racks. */
+  isLeaderRackOff: t.since(NEAR_RACKS_LEVEL, t.flag, false),
 });
 export type ClusterStatus = ResponseOf<typeof clusterStatusMethod>;

@@ -256,7 +256,7 @@ Deno.test("a restore sets the number of replicas and the leader rack, or names t
   };
   const [{ rack }] = (await world.settle(world.client.refresh())).brokers;
   await world.ask(protocol.setReplicaCountMethod, { requestId: "replicas", count });
-  await world.ask(protocol.setLeaderRackMethod, { requestId: "rack", rack });
+  await world.ask(protocol.setLeaderRackMethod, { requestId: "rack", rack, isOff: false });
   const [file, older] = [await world.backUp(), await world.backUp({ maxLevel: 9 })];
   assertEquals(readSummary(older).cluster.replicaCount, null);
   await world.burn();

@@ -9,17 +9,29 @@ import { PlannedCluster } from "./planned_cluster.ts";
 
 function ledFromA(racks: string): PlannedCluster {
   const cluster = new PlannedCluster(racks).withTopic("t", 12);
-  cluster.run(setLeaderRack, { rack: "a" });
+  cluster.run(setLeaderRack, { rack: "a", isOff: false });
   cluster.settle();
   return cluster;
 }
 
 Deno.test("a rack that no broker has is refused, and so is any below the feature level", () => {
   const cluster = new PlannedCluster("abc");
-  assertThrows(() => cluster.run(setLeaderRack, { rack: "x" }), Error, "Choose one of a, b, c");
-  assertThrows(() => clusterOf(3).run(setLeaderRack, { rack: "" }), Error, "with --rack");
+  assertThrows(
+    () => cluster.run(setLeaderRack, { rack: "x", isOff: false }),
+    Error,
+    "Choose one of a, b, c",
+  );
+  assertThrows(
+    () => clusterOf(3).run(setLeaderRack, { rack: "", isOff: false }),
+    Error,
+    "with --rack",
+  );
   cluster.level = LEADER_RACK_LEVEL - 1;
-  assertThrows(() => cluster.run(setLeaderRack, { rack: "a" }), Error, "no such command");
+  assertThrows(
+    () => cluster.run(setLeaderRack, { rack: "a", isOff: false }),
+    Error,
+    "no such command",
+  );
 });
 
 Deno.test("the rack's brokers share all old and new leaders, until it is cleared", () => {
@@ -29,7 +41,7 @@ Deno.test("the rack's brokers share all old and new leaders, until it is cleared
     assertEquals(cluster.leaderCounts, expected, racks);
     cluster.settle({ rebalancing: "all" });
     assertEquals(cluster.leaderCounts, expected, racks);
-    cluster.run(setLeaderRack, { rack: null });
+    cluster.run(setLeaderRack, { rack: null, isOff: false });
     cluster.settle();
     assertEquals(new Set(cluster.leaderCounts), new Set([60 / racks.length]), racks);
   }
@@ -39,7 +51,7 @@ Deno.test("leaders move without rebalancing and beside a dead broker, unless the
   const cluster = new PlannedCluster("abc").withTopic("t", 12);
   cluster.move("t", "b2", "b1", "b3");
   cluster.declareDead("r-b3");
-  cluster.run(setLeaderRack, { rack: "a" });
+  cluster.run(setLeaderRack, { rack: "a", isOff: false });
   cluster.settle({ rebalancing: "off" });
   assertEquals(cluster.leaderCounts, [11, 1, 0]);
   cluster.settle({ rebalancing: "all" });
@@ -70,7 +82,7 @@ Deno.test("a probation covers new topics, and survives a snapshot and an outdate
   assertEquals(cluster.withTopic("new", 2).leaderCounts, [0, 7, 7]);
   assertEquals(cluster.restored().state.probations, state.probations);
   assertEquals(cluster.restored().checksum(), cluster.machine.checksum());
-  cluster.run(setLeaderRack, { rack: "a" });
+  cluster.run(setLeaderRack, { rack: "a", isOff: false });
   cluster.settle();
   assertEquals(cluster.leaderCounts, [14, 0, 0]);
 });

@@ -55,8 +55,8 @@ Deno.test("queues follow through a leader rack, a drain, a new server and a lost
   for (const racks of RACKS.slice(1)) {
     const cluster = new PlannedCluster(racks).withCoordinators().withQueues(QUEUES);
     const changes = [
-      () => cluster.run(setLeaderRack, { rack: "b" }),
-      () => cluster.run(setLeaderRack, { rack: null }),
+      () => cluster.run(setLeaderRack, { rack: "b", isOff: false }),
+      () => cluster.run(setLeaderRack, { rack: null, isOff: false }),
       () => cluster.run(drain, { broker: "b1", draining: true }),
       () => cluster.run(drain, { broker: "b1", draining: false }),
       () => cluster.register("b9", "r-b9", "z"),

@@ -8,6 +8,7 @@ import type { Declaration } from "./declaration.ts";
 import { API_ROUTES, CLUSTER_ROUTES } from "../declarations/cluster.ts";
 import { GROUP_ROUTES } from "../declarations/groups.ts";
 import { JOB_HISTORY_ROUTES } from "../declarations/job_history.ts";
+import { PROXIMITY_ROUTES } from "../declarations/proximity.ts";
 import { JOB_LOG_ROUTES } from "../declarations/job_logs.ts";
 import { MESSAGE_ROUTES } from "../declarations/messages.ts";
 import { PARTITION_ROUTES } from "../declarations/partitions.ts";
@@ -27,7 +28,7 @@ export const SUBJECTS = {
   reference: API_ROUTES,
   topics: TOPIC_ROUTES,
   messages: { ...MESSAGE_ROUTES, ...PARTITION_ROUTES },
-  workers: { ...WORKER_ROUTES, ...JOB_LOG_ROUTES },
+  workers: { ...WORKER_ROUTES, ...JOB_LOG_ROUTES, ...PROXIMITY_ROUTES },
   groups: GROUP_ROUTES,
   results: { ...RESULT_ROUTES, ...JOB_HISTORY_ROUTES, ...SEARCH_ROUTES },
   rerun: RERUN_ROUTES,
@@ -46,6 +47,7 @@ export const ROUTES = {
   ...PARTITION_ROUTES,
   ...WORKER_ROUTES,
   ...JOB_LOG_ROUTES,
+  ...PROXIMITY_ROUTES,
   ...GROUP_ROUTES,
   ...RESULT_ROUTES,
   ...JOB_HISTORY_ROUTES,

@@ -158,7 +158,7 @@ const clusterRows: readonly Row[] = [
   }),
   row(CLUSTER, protocol.rebalanceMethod, null),
   row(CLUSTER, protocol.dryRunMethod, { move: null, drain: null, rebalance: true }),
-  row(CLUSTER, protocol.setLeaderRackMethod, { rack: null }),
+  row(CLUSTER, protocol.setLeaderRackMethod, { rack: null, isOff: false }),
   row(CLUSTER, protocol.setReplicaCountMethod, { count: 3 }),
   row(CLUSTER, changeManagersMethod, {
     ...{ action: "remove", name: "s2" } as const,
@@ -295,6 +295,9 @@ const workGroupRows: readonly Row[] = [
   row(INSPECT, protocol.describeWorkMethod, workGroup, { note: OWN_TOPICS }),
   row("inspect any", protocol.describeWorkMethod, settingsOnly, { note: "a group without topics" }),
   row(CONSUME, protocol.traceJobMethod, workGroup, { note: OWN_TOPICS }),
+  row(CONSUME, protocol.reportProximityMethod, async (user) => {
+    return { ...await workGroup(user), worker: "w", near: [] };
+  }, { note: OWN_TOPICS }),
   row(CONSUME, protocol.claimDeathMethod, async (user) => {
     return { ...await workGroup(user), topics: [], version: 0 };
   }, { note: OWN_TOPICS }),

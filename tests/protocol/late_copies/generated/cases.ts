@@ -618,9 +618,9 @@ const clusterCases = [
   cases({
     needs: "servers",
     isShared: true,
-    reverse: send(protocol.setLeaderRackMethod, { rack: null }),
+    reverse: send(protocol.setLeaderRackMethod, { rack: null, isOff: false }),
     observe: (stage) => metadata(stage).leaderRack,
-  }, [protocol.setLeaderRackMethod, { rack: "r0" }]),
+  }, [protocol.setLeaderRackMethod, { rack: "r0", isOff: false }]),
   cases(
     {
       prepare: createTopic,
