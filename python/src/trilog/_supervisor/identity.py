@@ -21,6 +21,10 @@ class Identity:
         self.has_left = False
 
     @property
+    def id(self) -> str:
+        return self._id
+
+    @property
     def must_list(self) -> bool:
         return self._list_from is not None
 

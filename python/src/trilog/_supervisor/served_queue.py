@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any
 
+from .._options import Fields
 from .._worker.options import WorkerOptions, default_name
 from .handler_process import Assignment
 from .leases import Leases
@@ -11,6 +12,7 @@ from .ledger import Ledger
 from .log_lines import LogLines
 from .polls import Polls
 from .preparation import prepare
+from .proximity import Proximity
 from .turns import Turns
 from .wakeup import Wakeup
 
@@ -23,6 +25,7 @@ class ServedQueue:
         leases: Leases,
         options: WorkerOptions,
         turns: Turns,
+        proximity: Proximity,
         spawn: Spawn,
         on_ready: Callable[[], None],
     ) -> None:
@@ -32,12 +35,18 @@ class ServedQueue:
         self.ledger = Ledger(leases, options.prefetch, turns, self.wake, options.abort_when_cut_off)
         name = options.name or default_name()
         ledger, on_arrival = self.ledger, self.ledger.renewals.schedule
+
+        def receive(response: Fields, immediate: int) -> None:
+            ledger.receive(response, immediate)
+            if response["jobs"]:
+                proximity.record_jobs(leases.queue.work_path("near"), leases.identity.id, name)
+
         self._polls = Polls(
             leases,
             name,
             ledger.demand,
             ledger.takes_deaths,
-            ledger.receive,
+            receive,
             ledger.leave_cluster,
             on_arrival,
         )

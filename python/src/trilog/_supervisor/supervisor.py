@@ -22,6 +22,7 @@ from .handler_process import Assignment, HandlerProcess, SlotShare
 from .leases import Leases
 from .log_relay import LogRelay
 from .opening import open_in_turns
+from .proximity import Proximity
 from .served_queue import ServedQueue
 from .turns import Turns
 
@@ -37,6 +38,7 @@ class Supervisor:
         self._declared: dict[tuple[str, int], ServedQueue] = {}
         self._queues: set[ServedQueue] = set()
         self._assignments: dict[HandlerProcess, list[tuple[ServedQueue, Assignment]]] = {}
+        self._proximities: dict[str, Proximity] = {}
         self._tasks: set[asyncio.Task[None]] = set()
         self._is_stopping = False
         self._signalled_at: float | None = None
@@ -141,9 +143,11 @@ class Supervisor:
         connection = plan.queue.connection
         if (key := _key_of(connection)) not in self._transports:
             self._transports[key] = AsyncTransport(connection, is_limited=False)
+            self._proximities[key] = Proximity(self._transports[key], self._spawn)
         leases = Leases(plan.queue, self._transports[key], self.log.warn)
         on_ready = functools.partial(self._announce, plan)
-        queue = ServedQueue(leases, self._options, self._turns, self._spawn, on_ready)
+        proximity = self._proximities[key]
+        queue = ServedQueue(leases, self._options, self._turns, proximity, self._spawn, on_ready)
         self._queues.add(queue)
         queue.ended.add_done_callback(lambda _: self._queues.discard(queue))
         return queue
