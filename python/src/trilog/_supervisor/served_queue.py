@@ -37,9 +37,9 @@ class ServedQueue:
         ledger, on_arrival = self.ledger, self.ledger.renewals.schedule
 
         def receive(response: Fields, immediate: int) -> None:
-            ledger.receive(response, immediate)
             if response["jobs"]:
                 proximity.record_jobs(leases.queue.work_path("near"), leases.identity.id, name)
+            ledger.receive(response, immediate)
 
         self._polls = Polls(
             leases,
