@@ -128,6 +128,8 @@ const samples: readonly Sample[] = [
       maxWaitMs: 900,
       commitMs: null,
       updates: { number: 8, after: 7, gone: ["p/3/0"], noLongerLed: [] },
+      loopDelayMs: 3,
+      delivered: [{ group: "mail", user: "ann", near: ["b1:9001"], jobs: 5 }],
       acceptsChanges: true,
       usedBytes: 700,
       freeBytes: 300,
@@ -208,6 +210,8 @@ const samples: readonly Sample[] = [
     closedTopics: 2,
     replicaCount: 5,
     leaderRack: { rack: "east", onProbation: ["b1"] },
+    nearRacks: [{ rack: "west", queues: 2, onProbation: ["b2"], barredMs: 0 }],
+    isLeaderRackOff: true,
     isClosed: true,
   }),
   sample(produceMethod, { ...where, batch: new Uint8Array([1, 2]), acks: "quorum" }, {
