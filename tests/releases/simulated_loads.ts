@@ -22,7 +22,7 @@ export const SIMULATED_LOADS: readonly Load[] = [
   ["transactions", PartitionMachine, () => cleanRuns([1], { system: "transactions", level })],
   ["jobs", GroupMachine, () => runSeed(2, [level, level])],
   ["jobs with results", GroupMachine, () => runResultSeed(1, level)],
-  ["steps, waits and children", GroupMachine, () => cleanRuns([1], { system: "steps", level })],
+  ["steps, waits and children", GroupMachine, () => simulatePlan(1, PRESETS.steps)],
   ["a FIFO queue of SQS", GroupMachine, () => runQueueSeed(1, [level, level])],
   ["keys and locks", StorePartitionMachine, () => cleanRuns([1, 2], { system: "locks", level })],
   ["idempotent producers", PartitionMachine, () => cleanRuns([2], { system: "producers", level })],
@@ -30,15 +30,13 @@ export const SIMULATED_LOADS: readonly Load[] = [
   ["late signals", GroupMachine, () => simulateCluster(1, ["carts"])],
 ];
 
+function simulateCluster(seed: number, workloads: readonly string[]): Promise<void> {
+  return simulatePlan(seed, { ...PRESETS.cluster, workloads: () => workloads, loadMs: 10_000 });
+}
+
 /** Simulates a cluster with faults. It has the real limits, as the twins do. */
-async function simulateCluster(seed: number, workloads: readonly string[]): Promise<void> {
-  const plan = drawPlan(seed, {
-    ...PRESETS.cluster,
-    workloads: () => workloads,
-    cluster: { limits: {}, hasOracles: true },
-    level,
-    loadMs: 10_000,
-  });
+async function simulatePlan(seed: number, preset: typeof PRESETS.cluster): Promise<void> {
+  const plan = drawPlan(seed, { ...preset, cluster: { limits: {}, hasOracles: true }, level });
   const { outcome, detail } = await simulate(seed, { plan });
   assertEquals({ seed, outcome, detail }, { seed, outcome: "ok", detail: "" });
 }
