@@ -28,6 +28,8 @@ interface Wish {
   readonly sinceMs: number;
   readonly lastMs: number;
   readonly jobs: number;
+  /** The first of the consecutive reports in which it has wanted any change. */
+  readonly firstMs: number;
 }
 
 export class NearRackVotes {
@@ -81,8 +83,13 @@ function extended(
   if (current !== null && shareOf(current) >= SHARE.kept) return undefined;
   const rack = votes.find((vote) => shareOf(vote.rack) >= SHARE.chosen)?.rack ?? null;
   if (rack === current) return undefined;
-  if (wish?.rack !== rack) return { rack, sinceMs: nowMs, lastMs: nowMs, jobs };
-  return { ...wish, lastMs: nowMs, jobs: wish.jobs + jobs };
+  if (wish === undefined) return { rack, sinceMs: nowMs, lastMs: nowMs, jobs, firstMs: nowMs };
+  const longer = { ...wish, lastMs: nowMs, jobs: wish.jobs + jobs };
+  if (wish.rack === rack) return longer;
+  // A queue that wavers between another rack and none must still leave the current one.
+  const isWavering = current !== null && nowMs - wish.firstMs >= AGREEMENT.ms;
+  if (isWavering) return { ...longer, rack: null };
+  return { ...wish, rack, sinceMs: nowMs, lastMs: nowMs, jobs };
 }
 
 function jobsOf(votes: readonly Vote[]): number {

@@ -35,6 +35,11 @@ Deno.test("a rack needs 80 % of the jobs for a minute, and is kept with 70 %", (
   );
 });
 
+Deno.test("a rack is left even if no other one is clearly the nearest", () => {
+  const votesAt = (second: number) => [vote(second <= 60 ? "a" : second % 10 ? "b" : null, 10)];
+  assertEquals(changesOf(600, votesAt).map(([, rack]) => rack), ["a", null]);
+});
+
 Deno.test("neither a burst nor a few jobs choose a rack, and idleness withdraws none", () => {
   assertEquals(changesOf(90, (second) => [second < 30 ? vote("b", 1e5) : vote("a", 5)]), [[
     90,
