@@ -114,11 +114,13 @@ const NOT_REPLAYED: Readonly<Record<string, string>> = {
   "broker.append_history": "its copy is appended, and the search's tests show that readers skip it",
   "broker.fence_earmarks": "it follows a failover, and the tests of earmarks repeat it",
   "broker.release": "it is sent only to rebuild a damaged replica",
+  "groups.report_proximity": "it changes only memory, which the next report replaces",
   "group.commands": "only the clients of a bank or a separate store send it",
   "node.join": "it is sent only when a manager is added",
   "node.recall": "it is sent only when another identity answers at a member's address",
   "manager.change_managers": "tests/manager/late_changes_test.ts has its case",
   "manager.rebalance": "tests/manager/late_changes_test.ts has its case",
+  "POST /topics/{topic}/groups/{group}/near": "it only forwards groups.report_proximity",
   "POST /session": "it changes only the browser",
   "DELETE /session": "it changes only the browser",
 };

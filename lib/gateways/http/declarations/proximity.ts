@@ -21,9 +21,9 @@ export const PROXIMITY_ROUTES = {
     takes: {
       worker: required(word(100), "The `worker` of its requests to take."),
       worker_name: optional(word(100), "The `worker_name` of those requests."),
-      servers: required(
+      servers: optional(
         list(word(249), MAX_NEAR_BROKERS),
-        "The servers that respond about as quickly as the quickest, as in the response header `trilog-server`. Repeat them every ten seconds while jobs arrive.",
+        "The servers that respond about as quickly as the quickest, as in the response header `trilog-server`. The default is none. Repeat them every ten seconds while jobs arrive.",
       ),
     },
     answers: {},

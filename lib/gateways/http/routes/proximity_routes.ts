@@ -11,7 +11,7 @@ import { identifiedWorkerId } from "./work_requests.ts";
 export function proximityHandlers(client: ApiClient): Handlers<typeof PROXIMITY_ROUTES> {
   return {
     async "POST /topics/{topic}/groups/{group}/near"(exchange, input) {
-      const { group, worker, worker_name, servers: near } = input;
+      const { group, worker, worker_name, servers: near = [] } = input;
       await callCoordinatorOf(
         callerClient(client, exchange),
         group,

@@ -97,7 +97,7 @@ const apiRows: readonly Row[] = [
   row(CONSUME, "GET /size", consumer),
   row(CONSUME, "DELETE /consumer", consumerId),
   row(CONSUME, "POST /topics/{topic}/groups/{group}/take"),
-  row(CONSUME, "POST /topics/{topic}/groups/{group}/near", { worker: "w", servers: [] }),
+  row(CONSUME, "POST /topics/{topic}/groups/{group}/near", { worker: "w" }),
   row(CONSUME, "POST /topics/{topic}/groups/{group}/renew", job),
   row(CONSUME, "POST /topics/{topic}/groups/{group}/done", job),
   row(CONSUME, "POST /topics/{topic}/groups/{group}/retry", job),
