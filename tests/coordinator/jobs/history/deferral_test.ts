@@ -93,7 +93,9 @@ Deno.test("a new leader of the history's partition fetches what its predecessor 
       const before = historyLeader();
       const { replica } = before.broker.servedReplica("q.history", 0);
       await replica.transferLeadership(
-        replica.raft.membership.voters.find((id) => id !== replica.raft.id),
+        replica.raft.membership.voters.find((id) =>
+          id !== before.broker.process.directory.replicaId
+        ),
       );
       await wait(1_000);
       assert(historyLeader() !== before && uncopied() === 4);
