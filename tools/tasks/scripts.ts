@@ -164,6 +164,12 @@ export const BENCHMARKS: Scripts = {
       "compare a creation, a scrape, a backup and a restart with 100 and 1,000 queues, " +
       "beside an earlier build ([FOLDER])",
   },
+  features: {
+    script: "tools/bench/features/run.ts",
+    needsBinary: true,
+    description:
+      "time singletons, signals, children, values, consumers and the search through each interface",
+  },
   "queue-costs": {
     script: "tools/bench/queue_costs.ts",
     needsBinary: true,

@@ -45,23 +45,23 @@ const commands = {
     return [];
   },
   /** No arrival waits for an earlier job, so a pause of the servers counts for all that it delays. */
-  async random(rate, seconds, seed) {
+  async random(rate, seconds, seed, queues = adders.length) {
     let state = seed * 7_654_321 % MODULUS;
     const random = () => (state = state * 48_271 % MODULUS) / MODULUS;
     const arrivals = Array.from({ length: Math.ceil(rate * seconds) }, random);
     const [fromMs, waits] = [performance.now(), []];
     for (const part of arrivals.sort((left, right) => left - right)) {
       await sleepUntil(fromMs + part * seconds * 1_000);
-      waits.push(waitOfJob(Math.floor(random() * adders.length)));
+      waits.push(waitOfJob(Math.floor(random() * queues)));
     }
     await sleepUntil(fromMs + seconds * 1_000);
     return await Promise.all(waits);
   },
   /** Each caller adds its next job when the handler of its last one has started. */
-  async callers(count, seconds) {
+  async callers(count, seconds, _seed, queues = adders.length) {
     const [untilMs, waits] = [performance.now() + seconds * 1_000, []];
     await Promise.all(Array.from({ length: count }, async () => {
-      while (performance.now() < untilMs) waits.push(await waitOfJob(jobCount % adders.length));
+      while (performance.now() < untilMs) waits.push(await waitOfJob(jobCount % queues));
     }));
     return waits;
   },

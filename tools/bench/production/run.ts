@@ -9,7 +9,8 @@
  *     --only PART,...    any of builds, plain (this build with queues without a history), rack (the builds with
  *                        a leading rack), bullmq, rabbitmq and one-server (default: all)
  *     --loads LOAD,...   each is JOBS_A_SECOND@ROUND_TRIP_MS:SECONDS, such as 10@80:5, or has a
- *                        number of callers (default 50@2:12,24callers@2:4)
+ *                        number of callers. With /1 at its end, it uses one queue instead of twelve
+ *                        (default 50@2:12,300@2:6/1,24callers@2:4)
  *     --starts N         how often each system is started afresh (default 2)
  *     --warm N           the number of jobs before the first load (default 4000)
  */
@@ -33,14 +34,22 @@ const ONE_SERVER_ROUNDS = 10;
 const MIN_WARMING_JOBS = 3_000;
 const MARKS: Readonly<Record<string, string>> = {
   "50 jobs a second, round trips of 2 ms": "production",
+  "300 jobs a second on one queue, round trips of 2 ms": "production busy",
   "24 callers, round trips of 2 ms": "production callers",
 };
 
 function parseLoad(text: string): Load {
-  const [, count, callers, ...times] = /^([\d.]+)(callers)?@([\d.]+):([\d.]+)$/.exec(text) ?? [];
-  const [size, roundTripMs, seconds] = [count, ...times].map(Number);
+  const [, count, callers, roundTrip, duration, one] =
+    /^([\d.]+)(callers)?@([\d.]+):([\d.]+)(\/1)?$/.exec(text) ?? [];
+  const [size, roundTripMs, seconds] = [count, roundTrip, duration].map(Number);
   if (size > 0 && (!callers || Number.isInteger(size)) && roundTripMs >= 0 && seconds > 0) {
-    return { kind: callers ? "callers" : "random", size, roundTripMs, seconds };
+    return {
+      kind: callers ? "callers" : "random",
+      size,
+      roundTripMs,
+      seconds,
+      queues: one ? 1 : undefined,
+    };
   }
   refuse(
     `"${text}" is not a load. Write JOBS_A_SECOND@ROUND_TRIP_MS:SECONDS, such as 50@2:12, or ` +
@@ -48,9 +57,9 @@ function parseLoad(text: string): Load {
   );
 }
 
-function titleOf({ kind, size, roundTripMs }: Load): string {
+function titleOf({ kind, size, roundTripMs, queues }: Load): string {
   const what = kind === "callers" ? "callers" : "jobs a second";
-  return `${size} ${what}, round trips of ${roundTripMs} ms`;
+  return `${size} ${what}${queues === 1 ? " on one queue" : ""}, round trips of ${roundTripMs} ms`;
 }
 
 /** Returns the name of a load's table in the manual, or null if this run must not replace it. */
@@ -62,7 +71,12 @@ function markOf(load: Load, systems: readonly System[]): string | null {
 
 const flags = parseArgs(Deno.args, {
   string: ["only", "loads", "starts", "warm", "_"],
-  default: { only: PARTS.join(), loads: "50@2:12,24callers@2:4", starts: "2", warm: "4000" },
+  default: {
+    only: PARTS.join(),
+    loads: "50@2:12,300@2:6/1,24callers@2:4",
+    starts: "2",
+    warm: "4000",
+  },
   unknown: (word: string) => !word.startsWith("-") || refuse(`there is no option ${word}`),
 });
 const parts = String(flags.only).split(",");
@@ -89,7 +103,12 @@ await withHarness(async (harness) => {
   const systems = await findSystems(builds, libraries, parts);
   if (systems.length === 0) return;
   const secrets = await createSecrets(harness, SITES.map(hostOf));
-  const plan = { warmingJobs, secrets, wireProgram: await compileWire(harness) };
+  const plan = {
+    warmingJobs,
+    followingRoundTripMs: loads[0].roundTripMs,
+    secrets,
+    wireProgram: await compileWire(harness),
+  };
   let trials = 0;
   const samples = await measureInterleaved(starts, systems, async (system) => {
     const byLoad = await runTrial(system, plan, loads, 1 + Math.floor(trials++ / systems.length));

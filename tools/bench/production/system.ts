@@ -31,6 +31,8 @@ export interface Target {
 export interface RunningSystem {
   readonly pids: readonly number[];
   readonly target: Target;
+  /** Returns whether the leaders have moved to the application. It is absent if they never do. */
+  hasFollowed?(): Promise<boolean>;
   /** Waits until the leaders of the application's queues are where they will stay. */
   settle?(): Promise<void>;
   /** Returns the bytes that all servers have allocated since their start. */

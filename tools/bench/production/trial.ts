@@ -12,6 +12,8 @@ import { APPLICATION, type Secrets, type System, USER } from "./system.ts";
 const QUEUES = Array.from({ length: 12 }, (_, at) => `jobs-${at}`);
 /** TCP and the servers adapt to a new round trip and rate in this time, which is not measured. */
 const LEAD_IN_SECONDS = 1;
+/** The application runs a light load for at most this long, while leaders may still move to it. */
+const FOLLOWING_MS = 120_000;
 
 export interface Load {
   /** Jobs arrive at random times, or come from callers that each wait for their job's handler. */
@@ -20,10 +22,14 @@ export interface Load {
   readonly size: number;
   readonly roundTripMs: number;
   readonly seconds: number;
+  /** The number of queues that get jobs. By default all do. */
+  readonly queues?: number | undefined;
 }
 
 export interface Plan {
   readonly warmingJobs: number;
+  /** The round trip during which leaders may move to the application. Without one, they get no time. */
+  readonly followingRoundTripMs?: number;
   readonly wireProgram: string;
   readonly secrets: Secrets;
 }
@@ -56,16 +62,23 @@ export async function startTrial(harness: Harness, system: System, plan: Plan): 
   const ask = startProgram(APPLICATION);
   // A server compiles a leader's code only while it leads, so the leaders settle first.
   await ask("warm", QUEUES.length);
+  if (running.hasFollowed && plan.followingRoundTripMs) {
+    await network.setRoundTrip(plan.followingRoundTripMs);
+    const endMs = nowMs() + FOLLOWING_MS;
+    while (nowMs() < endMs && !await running.hasFollowed()) await ask("random", 50, 5, 1);
+    await network.setRoundTrip(0);
+  }
   await running.settle?.();
   await ask("warm", plan.warmingJobs);
   const allocated = async () => await running.allocatedBytes?.() ?? NaN;
-  const measure = async ({ kind, size, roundTripMs, seconds }: Load, seed: number) => {
+  const measure = async (load: Load, seed: number) => {
+    const { kind, size, roundTripMs, seconds, queues = QUEUES.length } = load;
     await network.setRoundTrip(roundTripMs);
-    await ask(kind, size, LEAD_IN_SECONDS, seed);
+    await ask(kind, size, LEAD_IN_SECONDS, seed, queues);
     const bytesBefore = await allocated();
     const [meters, startMs] = [running.pids.map(startThreadMeter), nowMs()];
     return {
-      waitsMs: await ask(kind, size, seconds, seed),
+      waitsMs: await ask(kind, size, seconds, seed, queues),
       elapsedMs: nowMs() - startMs,
       processorMs: meters.reduce((sum, spentMs) => sum + spentMs(), 0),
       allocatedBytes: await allocated() - bytesBefore,

@@ -73,7 +73,17 @@ export function trilog({ title, program }: Build, library: string, setup: Setup)
         await run(`user add ${USER}`, secrets.password);
         await run(`grant ${USER} admin jobs-*`);
       }
+      const leadersOf = async () => JSON.parse(await run("cluster leader-rack --json"));
+      // Earlier builds have no near racks.
+      const follows = !isAlone && !hasLeadingRack && "nearRacks" in await leadersOf();
+      const hasFollowed = async () => {
+        const { partitions } = JSON.parse(await run("cluster status --json"));
+        return partitions.every(({ topic, leader }: { topic: string; leader: string }) =>
+          !/^jobs-\d+$/.test(topic) || leader === "s1"
+        );
+      };
       return {
+        ...follows && { hasFollowed },
         pids: servers.map(({ pid }) => pid),
         target: { kind: "trilog", addresses, library, omitsHistory, ...login },
         async settle() {
@@ -81,7 +91,7 @@ export function trilog({ title, program }: Build, library: string, setup: Setup)
           if (!hasLeadingRack) return;
           await eventually("all leaders in the leading rack", async () => {
             await sleep(POLL_MS);
-            const { partitions, ledInRack } = JSON.parse(await run("cluster leader-rack --json"));
+            const { partitions, ledInRack } = await leadersOf();
             return partitions > 0 && ledInRack === partitions;
           }, START_TIMEOUT_MS);
         },
