@@ -38,6 +38,7 @@ export async function proposeBatches(
     }
     entries.push(data);
   }
+  if (entries.length === 1) return [(await replica.propose(entries[0], timeMs)).response];
   const applied: Applied[] = [];
   try {
     applied.push(await replica.proposeTogether(entries, timeMs, (one) => void applied.push(one)));

@@ -1,4 +1,4 @@
-"""Prints each job that it starts, like signalling_worker.ts, and sends the signal that a job names."""
+"""Prints each job that it starts, and sends the signal that a job names."""
 
 import os
 import signal

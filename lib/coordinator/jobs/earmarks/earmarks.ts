@@ -119,7 +119,7 @@ export class Earmarks implements Collaborator {
     if (this.isStopped || isOver() || level() < EARMARKS_LEVEL) return false;
     if (group?.sharePartitions.get(owner.raftGroupId) !== owner) return false;
     if (!allowsEarmarks(group.settings) || changes.isChanging(owner.group)) return false;
-    if (!started.isFenced(owner) || owner.table.isFull) return false;
+    if (!started.isFenced(owner) || started.hasInherited(owner) || owner.table.isFull) return false;
     if (steps.limits.pressureOn(group) !== null) return false;
     if (!machine.results.hasRoomForScannedIds(leaderLimitsOf(this.options))) return false;
     return group.sharePartitions.values().every(({ table }) => {
@@ -206,16 +206,12 @@ export class Earmarks implements Collaborator {
       }
       marks?.reach("earmark_used");
       pending.bytes = bytes;
-      records.forEach((record, at) =>
-        pending.jobs.push({
-          ...jobOf(owner, record, false),
-          offset: from + at,
-          delivery,
-          attempt: 1,
-        })
-      );
+      const sent = records.map((record, at) => ({ ...record, offset: from + at }));
+      for (const record of sent) {
+        pending.jobs.push(Object.assign(jobOf(owner, record, false), { delivery, attempt: 1 }));
+      }
       receivers.add(pending);
-      started.add(owner, earmark, pending.request.sequence);
+      started.add(owner, earmark, pending.request.sequence, sent);
       line.unsent.shift()!.timer?.cancel();
     }
     receivers.forEach(respond);

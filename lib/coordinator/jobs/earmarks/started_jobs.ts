@@ -9,9 +9,10 @@ import { ignoreBecause } from "../../../base/async/ignored_failures.ts";
 import { TrilogError } from "../../../base/errors.ts";
 import { EARMARKS_LEVEL } from "../../../base/levels.ts";
 import { sentence } from "../../../base/text/sentence.ts";
+import type { Timer } from "../../../base/time/clock.ts";
 import type { BatchRecord } from "../../../protocol/batch/batch_reader.ts";
 import type { Earmark } from "../../../protocol/batch/earmark.ts";
-import type { Delivery, WorkSettings } from "../../../protocol/jobs/work.ts";
+import type { Delivery, WorkResult, WorkSettings } from "../../../protocol/jobs/work.ts";
 import { groupNoun } from "../../../protocol/nouns.ts";
 import type { CoordinatorLeadership } from "../../leadership.ts";
 import type { Round } from "../dispatch/round.ts";
@@ -31,17 +32,21 @@ export interface StartedJobsOptions
   readonly continueScan: (owner: SharePartition) => void;
   /** Is called when a group gets leased jobs whose workers this coordinator may never hear of. */
   readonly onOrphans: (group: string) => void;
+  readonly schedule: () => void;
   readonly requireRunning: () => void;
 }
 
 interface Started extends Earmark {
-  readonly isInherited: boolean;
+  /** The messages of the jobs if this coordinator has sent them, and otherwise null. */
+  readonly records: readonly BatchRecord[] | null;
 }
 
 type Job = Pick<Delivery, "sharePartition" | "offset">;
 
 /** The longest wait for an adoption that leaves one attempt of a request enough time for its entry. */
 const MAX_WAIT_MS = 1_000;
+/** An adoption waits this long for its job's completion, so that a quick job needs only one entry. */
+const COMPLETION_WAIT_MS = 10;
 
 export class StartedJobs implements Collaborator {
   /** The earmarks of each share partition follow each other without a gap, from its table's end on. */
@@ -49,6 +54,9 @@ export class StartedJobs implements Collaborator {
   /** The share partitions that may have unknown earmarks, each with the fence that is in flight. */
   private readonly unfenced = new Map<SharePartition, Promise<void> | null>();
   private readonly progress: ChangeNotifier;
+  /** It ends the wait of the sent jobs for their completions. */
+  private timer: Timer | null = null;
+  private isDue = false;
 
   constructor(private readonly options: StartedJobsOptions) {
     this.progress = new ChangeNotifier(options.clock);
@@ -87,7 +95,7 @@ export class StartedJobs implements Collaborator {
       if (earmark.sharePartition !== owner.number || end < earmark.from || end >= earmark.to) {
         continue;
       }
-      this.started.getOrInsert(owner, []).push({ ...earmark, isInherited: true });
+      this.started.getOrInsert(owner, []).push({ ...earmark, records: null });
     }
   }
 
@@ -96,14 +104,60 @@ export class StartedJobs implements Collaborator {
     return Math.max(owner.table.next, this.started.get(owner)?.at(-1)?.to ?? 0);
   }
 
-  hasUnadmitted(owner: SharePartition): boolean {
-    return this.endOf(owner) > owner.table.next;
+  /** No job is sent while this is true, so a share partition never has both kinds of earmarks. */
+  hasInherited(owner: SharePartition): boolean {
+    return this.started.get(owner)?.[0].records === null;
+  }
+
+  /** Returns the offset after the last job that this coordinator has sent and not admitted, or 0. */
+  sentTo(owner: SharePartition): number {
+    const last = this.started.get(owner)?.at(-1);
+    return last?.records ? last.to : 0;
+  }
+
+  sentFrom(owner: SharePartition, offset: number): BatchRecord[] {
+    return this.started.get(owner)?.flatMap(({ records }) => records ?? [])
+      .filter((record) => record.offset >= offset) ?? [];
   }
 
   /** Records that the jobs of an earmark have been sent, in response to the request `sequence`. */
-  add(owner: SharePartition, earmark: Earmark, sequence: number): void {
-    const started = { ...earmark, lastSequence: sequence, isInherited: false };
-    this.started.getOrInsert(owner, []).push(started);
+  add(
+    owner: SharePartition,
+    earmark: Earmark,
+    sequence: number,
+    records: readonly BatchRecord[],
+  ): void {
+    this.started.getOrInsert(owner, []).push({ ...earmark, lastSequence: sequence, records });
+    this.timer ??= this.options.clock.after(COMPLETION_WAIT_MS, () => {
+      this.timer = null;
+      this.hurry();
+    });
+  }
+
+  /** Makes the next round adopt the jobs that have been sent. */
+  hurry(): void {
+    this.isDue = this.started.size > 0;
+    if (this.isDue) this.options.schedule();
+  }
+
+  /** Returns the share partitions whose sent jobs a round must adopt. Any entry takes them along. */
+  takeDue({ changes }: Round, hasOutcomes: boolean): SharePartition[] {
+    if (!this.isDue && !hasOutcomes && changes.isEmpty) return [];
+    this.timer?.cancel();
+    this.timer = null;
+    this.isDue = false;
+    return [...this.started.keys()];
+  }
+
+  /** Returns whether an outcome can be recorded by the entry that adopts its job. */
+  isQuickCompletion(
+    { sharePartition, offset, delivery, outcome, completion }: WorkResult,
+  ): boolean {
+    const owner = this.options.machine.sharePartition(sharePartition);
+    // An entry applies errors before its leases, and messages need the key of their job.
+    return outcome === "done" && !completion?.messages && owner !== undefined &&
+      offset >= owner.table.next && offset < this.sentTo(owner) &&
+      this.options.workers.leaseOf({ sharePartition, offset })?.delivery === delivery;
   }
 
   /** Leases a job that a round is admitting, and returns false if it has not started. */
@@ -115,11 +169,11 @@ export class StartedJobs implements Collaborator {
     if (found === undefined) return false;
     const job = { sharePartition, offset, delivery: found.delivery };
     // Nothing would end a delivery whose lease has expired before its admission.
-    if (!found.isInherited && !workers.isLeased(job)) return false;
+    if (found.records !== null && !workers.isLeased(job)) return false;
     round.changes.add(sharePartition, "early_lease", offset, offset + 1, job);
     results.addDeliveries(group, [{ sharePartition, offset, timestampMs, headers }], round);
     const request = { group, worker: found.worker, sequence: found.lastSequence };
-    if (found.isInherited) {
+    if (found.records === null) {
       marks?.reach("earmark_adopted");
       onOrphans(group);
       // The entry replaces the worker's last record, whose response may have been lost too.
@@ -134,19 +188,10 @@ export class StartedJobs implements Collaborator {
   onCommitted(): void {
     for (const [owner, started] of this.started) {
       const end = started.findIndex(({ to }) => to > owner.table.next);
-      for (const earmark of started.splice(0, end < 0 ? started.length : end)) {
-        this.endLostLeases(owner, earmark);
-      }
+      started.splice(0, end < 0 ? started.length : end);
       if (started.length === 0) this.started.delete(owner);
     }
     this.progress.notify();
-  }
-
-  /** Retention may have deleted a message before the scan has read it. */
-  private endLostLeases({ number, table }: SharePartition, { from, to }: Earmark): void {
-    for (const [, lease] of [...this.options.workers.leasedIn(number, from, to)]) {
-      if (table.at(lease.offset)?.state !== "leased") this.options.workers.unassign(lease);
-    }
   }
 
   /**
@@ -183,7 +228,7 @@ export class StartedJobs implements Collaborator {
 
   private shows(owner: SharePartition, end: number): boolean {
     return owner.table.next >= end || this.options.machine.sharePartition(owner.number) !== owner ||
-      (this.isFenced(owner) && !this.hasUnadmitted(owner));
+      (this.isFenced(owner) && this.endOf(owner) === owner.table.next);
   }
 
   private async awaitAdmission(group: string, owners: SharePartition[], isDone: () => boolean) {
@@ -193,6 +238,7 @@ export class StartedJobs implements Collaborator {
       if (fencing === null) continueScan(owner);
       else fencing.then(() => continueScan(owner), ignoreBecause("the wait ends with an error"));
     }
+    this.hurry();
     await this.progress.wait(isDone, MAX_WAIT_MS);
     requireRunning();
     if (isDone()) return;
@@ -201,6 +247,10 @@ export class StartedJobs implements Collaborator {
   }
 
   check(isSweep: boolean): void {
+    // The entry that should have adopted them has failed.
+    if (this.timer === null && this.started.keys().some((owner) => this.sentTo(owner) > 0)) {
+      this.hurry();
+    }
     if (!isSweep) return;
     for (const owners of [this.started, this.unfenced]) {
       for (const owner of owners.keys()) {
@@ -210,6 +260,7 @@ export class StartedJobs implements Collaborator {
   }
 
   stop(): void {
+    this.timer?.cancel();
     this.progress.release();
   }
 }

@@ -114,9 +114,10 @@ export class RunningEarmarks implements RunningWorkload {
   }
 
   private async handle(job: QueueJob<Input>, session: Session): Promise<void> {
-    const running = this.run(session, job.data, parseJobAddress(job.address).offset, job.attempt);
-    if (job.data.kind === "step") await job.step("first", () => job.data.number);
-    await running;
+    await Promise.all([
+      this.run(session, job.data, parseJobAddress(job.address).offset, job.attempt),
+      job.data.kind === "step" && job.step("first", () => job.data.number),
+    ]);
   }
 
   private async run(session: Session, input: Input, offset: number, attempt: number) {
