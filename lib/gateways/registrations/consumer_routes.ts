@@ -48,6 +48,8 @@ interface ConsumeContext {
   readonly isRetryable: boolean;
   /** Whether the consumer stays at the message that it gets. */
   readonly holds: boolean;
+  /** The offset that the first partition must confirm, or null. */
+  readonly done: number | null;
   readonly exchange: Exchange;
 }
 
@@ -82,22 +84,31 @@ export class ConsumerRoutes {
     const supplied = exchange.parameters.requestId();
     return this.consumerLock.run(id, async () => {
       throwIfDisconnected(exchange);
-      if (done !== undefined) {
-        await this.confirm(exchange, done);
-        if (!hold) return success({ message: null, partition: null, offset: null });
+      if (done !== undefined && !hold) {
+        await this.registrations.use(
+          exchange,
+          "consumer",
+          (one) => this.confirm(exchange, one, done),
+        );
+        return success({ message: null, partition: null, offset: null });
       }
       // Without a request id from the client, only this server's own retries are deduplicated.
       const uniqueId = supplied ?? this.client.newRequestId();
       const hash = new RequestHash(supplied === null ? "own" : "consume", id, uniqueId);
       const context = { requestId: hash.id, isRetryable: supplied !== null, holds: hold, exchange };
-      const consumeNext = (consumer: Registered) => {
+      const consumeNext = async (consumer: Registered) => {
         const requested = requestedPartition(consumer, exchange);
         const order = requested !== null
           ? [requested]
           : supplied === null
           ? rotation((this.lastPartitions.get(id) ?? -1) + 1, consumer.partitions)
           : visitingOrder(consumer, hash);
-        return this.firstMessage({ ...context, consumer }, order);
+        // One request to a partition does both, which saves a loop half of its round trips.
+        const combined = done?.partition === order[0] ? done.offset : null;
+        if (done !== undefined && combined === null) await this.confirm(exchange, consumer, done);
+        const response = await this.firstMessage({ ...context, consumer, done: combined }, order);
+        done = undefined;
+        return response;
       };
       const { partition, offset, value, skipped } = await this.registrations
         .use(exchange, "consumer", consumeNext, ({ offset }) => offset !== null);
@@ -106,14 +117,16 @@ export class ConsumerRoutes {
     });
   }
 
-  private confirm(exchange: Exchange, done: NonNullable<ConsumeInput["done"]>): Promise<unknown> {
-    return this.registrations.use(exchange, "consumer", (consumer) => {
-      // A request that is refused for its own partition must confirm nothing.
-      requestedPartition(consumer, exchange);
-      requireOwnPartition(consumer, done.partition);
-      const request = { consumer: consumer.id, offset: done.offset };
-      return this.callPartition({ consumer, exchange }, done.partition, confirmMethod, request);
-    });
+  private confirm(
+    exchange: Exchange,
+    consumer: Registered,
+    done: NonNullable<ConsumeInput["done"]>,
+  ): Promise<unknown> {
+    // A request that is refused for its own partition must confirm nothing.
+    requestedPartition(consumer, exchange);
+    requireOwnPartition(consumer, done.partition);
+    const request = { consumer: consumer.id, offset: done.offset };
+    return this.callPartition({ consumer, exchange }, done.partition, confirmMethod, request);
   }
 
   private async firstMessage(
@@ -125,6 +138,7 @@ export class ConsumerRoutes {
       const response = context.holds
         ? await this.callPartition(context, partition, holdMethod, {
           consumer: context.consumer.id,
+          done: partition === order[0] ? context.done : null,
         })
         : await this.dequeue(context, partition);
       skipped += response.skipped;

@@ -17,11 +17,13 @@ import { valueAt } from "./message_values.ts";
 
 export const hold: CommittedOffsetHandler<typeof holdMethod> = async (
   partition,
-  { consumer },
+  { consumer, done },
   committedOffsets,
 ) => {
   requireServed(partition);
-  const position = await committedOffsets.lookUp(partition, consumer);
+  const position = done !== null && await advance(partition, committedOffsets, consumer, done)
+    ? { next: done + 1 }
+    : await committedOffsets.lookUp(partition, consumer);
   const range = await rangeForDequeue(partition, () => Promise.resolve(position));
   const next = position.next ?? range.startOffset;
   // An `--until-done` topic keeps messages only for the consumers that have a position.
@@ -39,15 +41,26 @@ export const confirm: CommittedOffsetHandler<typeof confirmMethod> = async (
   committedOffsets,
 ) => {
   requireServed(partition);
-  const { next } = await committedOffsets.lookUp(partition, consumer);
+  await advance(partition, committedOffsets, consumer, offset);
+  return {};
+};
+
+/** Moves a consumer past a message. Returns false if it was already beyond it. */
+async function advance(
+  partition: ServedPartition,
+  committedOffsets: CommittedOffsets,
+  consumer: number,
+  offset: number,
+): Promise<boolean> {
+  // A new leader may not have applied the message yet.
+  if (offset >= partition.machine.stableOffset) await partition.replica.readBarrier();
   if (offset >= partition.machine.stableOffset) {
     const reason = "the partition has no such message yet";
     const message = `Cannot confirm offset ${offset} of ${partition.label}: ${reason}`;
     throw new TrilogError("invalid_argument", message);
   }
-  if ((next ?? 0) <= offset) await pass(partition, committedOffsets, consumer, offset, offset + 1);
-  return {};
-};
+  return await pass(partition, committedOffsets, consumer, offset, offset + 1) !== null;
+}
 
 function requireServed(partition: ServedPartition): void {
   partition.requireLeader("consume from");
@@ -56,7 +69,7 @@ function requireServed(partition: ServedPartition): void {
 
 /**
  * Dequeues as if the partition had only the offsets from `startOffset` up to `endOffset`. That moves
- * the consumer to `endOffset`, unless it is already beyond it.
+ * the consumer to `endOffset`, unless it is already beyond it. Returns the offset that it has passed.
  */
 async function pass(
   partition: ServedPartition,
@@ -64,10 +77,11 @@ async function pass(
   consumer: number,
   startOffset: number,
   endOffset: number,
-): Promise<void> {
+): Promise<number | null> {
   const command = { kind: "dequeue", consumer, requestId: null, turn: null } as const;
   const offsets = { startOffset, endOffset, missing: [] };
-  dequeueResponse.decode(await committedOffsets.changeWithin(partition, command, offsets));
+  const response = await committedOffsets.changeWithin(partition, command, offsets);
+  return dequeueResponse.decode(response).offset;
 }
 
 /** If the message has just been deleted, a retry finds the next one. */

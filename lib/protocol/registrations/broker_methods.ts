@@ -44,13 +44,13 @@ const consumerRequest = t.record({ ...partitionFields, consumer: t.whole });
 
 const holding = { since: HELD_MESSAGES_LEVEL, act: "hold or confirm a consumer's message" };
 
-/** Reads the message at a consumer's position, and does not advance the consumer. */
+/** Reads the message at a consumer's position, after it has confirmed the one at `done`, if any. */
 export const holdMethod = withConclusive(
   "all",
   method(
     "broker.hold",
-    harmlessBecause("it moves no consumer"),
-    consumerRequest,
+    harmlessBecause("it moves a consumer only as `broker.confirm` does"),
+    { ...partitionFields, consumer: t.whole, done: t.nullable(t.whole) },
     dequeueMethod.answer,
     holding,
   ),

@@ -513,7 +513,7 @@ const partitionRows: readonly Row[] = [
       error === null || errorFromWire(error as unknown as WireError).code !== "not_authorized",
   }),
   row(CONSUME, dequeueMethod, { consumer: 1, sequence: 0 }),
-  row(CONSUME, holdMethod, { consumer: 1 }),
+  row(CONSUME, holdMethod, { consumer: 1, done: null }),
   row(CONSUME, confirmMethod, { consumer: 1, offset: 0 }),
   row(CONSUME, consumerPositionMethod, { consumer: 1 }),
   row(CONSUME, deleteConsumerMethod, { consumer: 1 }),
