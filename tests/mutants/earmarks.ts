@@ -102,8 +102,8 @@ export const earmarkMutants: readonly Mutant[] = [
   {
     name: "earmarked-job-overtakes-a-due-one",
     file: SENDER,
-    find: "dueAtMs === Infinity || dueAtMs > logTimeMs()",
-    put: "true",
+    find: " && this.dueCountOf(owner) === 0",
+    put: "",
     breaks: "New jobs starve the retries and the backlog.",
     killers: SENDING,
   },

@@ -109,7 +109,7 @@ export const LOADS: Readonly<Record<string, Load>> = {
   },
   values: {
     title: "20 jobs whose checked values have N objects",
-    sizes: [10, 20_000],
+    sizes: [10, 8_000],
     prepare: declare,
     library(client, name, size) {
       const [queue, value] = [client.queue(name), rowsOf(size)];

@@ -76,7 +76,7 @@ async function timeCluster(harness: Harness, count: number): Promise<string[]> {
   harness.defer(() => client.close());
   const queue = client.queue<number, number>("jobs");
   await queue.process((job) => job.data, { concurrency: 100 }).ready;
-  await servers.waitForSize(count, count);
+  await servers.waitForSize(count, count === 2 ? 1 : count);
   const backlog = async () => {
     const startMs = nowMs();
     await runJobs(queue, BACKLOG_JOBS);

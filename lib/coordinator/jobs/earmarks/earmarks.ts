@@ -19,6 +19,7 @@ import { jobOf, type Worker } from "../dispatch/workers.ts";
 import type { GroupChanges } from "../group_changes.ts";
 import type { Collaborator } from "../life_cycle.ts";
 import type { PendingRequest, RequestQueues } from "../requests/request_queues.ts";
+import { DELIVERABLE } from "../table/job_states.ts";
 import type { SharePartition } from "../table/work_group.ts";
 import { acceptsEarmarks, allowsEarmarks, freeSlotsOf, plainRecordsOf } from "./earmark_rules.ts";
 import type { StartedJobs } from "./started_jobs.ts";
@@ -64,7 +65,9 @@ interface Line {
 /** How many of a worker's sequence numbers an earmark covers. HTTP workers use every second one. */
 const COVERED_SEQUENCES = 64;
 /** A worker that has just received jobs is expected to ask for more within this time. */
-export const NEXT_REQUEST_MS = 20;
+const NEXT_REQUEST_MS = 20;
+/** Due times are rounded down to a second, so only a job that is older than this shows a backlog. */
+const BACKLOG_MS = 1_200;
 
 export class Earmarks implements Collaborator {
   private readonly lines = new WeakMap<SharePartition, Line>();
@@ -82,15 +85,15 @@ export class Earmarks implements Collaborator {
   ): EarmarkOffer | null {
     const { machine, started, reign, appliedIndex } = this.options;
     const owner = machine.group(topic)?.sharePartitions.get(raftGroupId);
-    if (owner === undefined || !this.mayStartAny(owner)) return null;
+    if (owner === undefined || !this.isOpen(owner)) return null;
     const line = this.lineOf(owner);
     const request = this.nextReceiver(owner, line);
     if (request === null) return null;
     const { worker } = request;
-    // The jobs ahead of the batch will use the worker's slots too, unless they are earmarked.
-    const earmarked = countOf(line.unsent.filter(({ earmark }) => earmark !== null));
-    const ahead = Math.max(0, endOffset - started.endOf(owner) - earmarked);
-    const records = plainRecordsOf(batch, owner, slotsLeft(request, line) - ahead);
+    // A few jobs ahead are no obstacle, or a busy queue would never return to earmarks after a stall.
+    const unscanned = endOffset - Math.max(started.endOf(owner), line.scannedTo);
+    if (unscanned + this.dueCountOf(owner) > freeSlotsOf(request.request)) return null;
+    const records = plainRecordsOf(batch, owner, slotsLeft(request, line));
     if (records === null || records.some((one) => this.mustWait(owner, one, Infinity))) return null;
     const unsent: Unsent = { worker, records, earmark: null, timer: null };
     line.unsent.push(unsent);
@@ -112,20 +115,32 @@ export class Earmarks implements Collaborator {
     return this.lines.getOrInsertComputed(owner, () => ({ unsent: [], scannedTo: 0 }));
   }
 
-  /** Whether a plain job of a share partition could start now, if it were the next in its order. */
-  private mayStartAny(owner: SharePartition): boolean {
-    const { machine, started, steps, changes, level, isOver, logTimeMs } = this.options;
+  /** Whether the group's settings and state let a plain job of a share partition start. */
+  private isOpen(owner: SharePartition): boolean {
+    const { machine, started, steps, changes, level, isOver } = this.options;
     const group = machine.group(owner.group);
     if (this.isStopped || isOver() || level() < EARMARKS_LEVEL) return false;
     if (group?.sharePartitions.get(owner.raftGroupId) !== owner) return false;
     if (!allowsEarmarks(group.settings) || changes.isChanging(owner.group)) return false;
     if (!started.isFenced(owner) || started.hasInherited(owner) || owner.table.isFull) return false;
-    if (steps.limits.pressureOn(group) !== null) return false;
-    if (!machine.results.hasRoomForScannedIds(leaderLimitsOf(this.options))) return false;
-    return group.sharePartitions.values().every(({ table }) => {
-      const dueAtMs = table.earliestMs();
-      return dueAtMs === Infinity || dueAtMs > logTimeMs();
-    });
+    return steps.limits.pressureOn(group) === null &&
+      machine.results.hasRoomForScannedIds(leaderLimitsOf(this.options));
+  }
+
+  /** Returns the number of the group's due jobs, or infinity for a backlog, which is slow to count. */
+  private dueCountOf({ group }: SharePartition): number {
+    let count = 0;
+    for (const { table } of this.options.machine.sharePartitionsOf(group)) {
+      const earliestMs = table.earliestMs();
+      if (earliestMs === Infinity) continue;
+      const nowMs = this.options.logTimeMs();
+      count += earliestMs < nowMs - BACKLOG_MS ? Infinity : table.dueAt(DELIVERABLE, nowMs).count;
+    }
+    return count;
+  }
+
+  private mayStartNext(owner: SharePartition): boolean {
+    return this.isOpen(owner) && this.dueCountOf(owner) === 0;
   }
 
   private mustWait(owner: SharePartition, record: BatchRecord, offset: number): boolean {
@@ -189,7 +204,7 @@ export class Earmarks implements Collaborator {
 
   private send(owner: SharePartition, line: Line): void {
     const { queues, started, marks, respond } = this.options;
-    if (!this.mayStartAny(owner)) return;
+    if (!this.mayStartNext(owner)) return;
     const receivers = new Set<PendingRequest>();
     const polls = queues.openPollsOf(owner.group);
     for (let next = line.unsent[0]; next?.earmark; next = line.unsent[0]) {
@@ -225,7 +240,7 @@ export class Earmarks implements Collaborator {
     const { started, queues } = this.options;
     if (!this.ready.has(owner) || offset !== started.endOf(owner)) return false;
     const { unsent: [next], scannedTo } = this.lineOf(owner);
-    return next?.earmark?.from === offset && offset >= scannedTo && this.mayStartAny(owner) &&
+    return next?.earmark?.from === offset && offset >= scannedTo && this.mayStartNext(owner) &&
       queues.openPollsOf(owner.group).length === 0;
   }
 

@@ -1,9 +1,16 @@
 /** A coordinator sends an earmarked job when its message is committed, and only if the job may start. */
 
 import { assert, assertEquals } from "@std/assert";
-import { EXPIRES_HEADER, ID_HEADER, NOT_BEFORE_HEADER } from "../../../../lib/protocol/mod.ts";
+import {
+  EXPIRES_HEADER,
+  ID_HEADER,
+  NOT_BEFORE_HEADER,
+  UNCHANGED_SETTINGS,
+} from "../../../../lib/protocol/mod.ts";
 import { ONLY_GROUP_HEADER } from "../../../../lib/protocol/jobs/only_group.ts";
 import { successionHeader } from "../../../../lib/protocol/jobs/singletons.ts";
+import { Prng } from "../../../../lib/base/prng.ts";
+import { sleep } from "../../../../lib/base/time/clock.ts";
 import { resultOf } from "../work_world.ts";
 import { EarmarkWorld, QUEUE } from "./earmark_world.ts";
 
@@ -39,6 +46,32 @@ for (const entryMs of [3, 100]) {
     }
   });
 }
+
+Deno.test("earmarks: a busy queue returns to one commit after each stall of its worker", async () => {
+  const world = await EarmarkWorld.start();
+  const { clock } = world;
+  const commitMs = world.entryMs = 7;
+  const [random, addedMs, waitsMs] = [new Prng(1), [], []];
+  const work = async () => {
+    for (let sequence = 1; waitsMs.length < 1_000; sequence += 1) {
+      const request = { sequence, maxJobs: 10, maxWaitMs: 100, settings: UNCHANGED_SETTINGS };
+      const { jobs } = await world.send("a", request);
+      waitsMs.push(...jobs.map(({ offset }) => world.nowMs - addedMs[offset]));
+      const results = jobs.map((job) => resultOf(job, "done"));
+      clock.after(1, () => void world.send("a", { results }));
+      await sleep(clock, sequence % 50 === 0 ? 30 : 2);
+    }
+  };
+  const working = work();
+  while (addedMs.length < 1_000) {
+    await world.run(-3.3 * Math.log(random.next()));
+    addedMs.push(world.nowMs);
+    clock.after(commitMs, world.append());
+  }
+  await world.settle(working);
+  const quick = waitsMs.filter((ms) => ms < commitMs + 3).length;
+  assert(quick > 600, `only ${quick} jobs needed one commit`);
+});
 
 Deno.test("earmarks: a job goes to another worker if its own does not ask again", async () => {
   const world = await EarmarkWorld.start();
