@@ -96,6 +96,7 @@ export class ConsumerRoutes {
       const uniqueId = supplied ?? this.client.newRequestId();
       const hash = new RequestHash(supplied === null ? "own" : "consume", id, uniqueId);
       const context = { requestId: hash.id, isRetryable: supplied !== null, holds: hold, exchange };
+      let open = done;
       const consumeNext = async (consumer: Registered) => {
         const requested = requestedPartition(consumer, exchange);
         const order = requested !== null
@@ -104,10 +105,10 @@ export class ConsumerRoutes {
           ? rotation((this.lastPartitions.get(id) ?? -1) + 1, consumer.partitions)
           : visitingOrder(consumer, hash);
         // One request to a partition does both, which saves a loop half of its round trips.
-        const combined = done?.partition === order[0] ? done.offset : null;
-        if (done !== undefined && combined === null) await this.confirm(exchange, consumer, done);
+        const combined = open?.partition === order[0] ? open.offset : null;
+        if (open !== undefined && combined === null) await this.confirm(exchange, consumer, open);
         const response = await this.firstMessage({ ...context, consumer, done: combined }, order);
-        done = undefined;
+        open = undefined;
         return response;
       };
       const { partition, offset, value, skipped } = await this.registrations
