@@ -144,7 +144,23 @@ export const earmarkMutants: readonly Mutant[] = [
     file: `${JOBS}/requests/request_intake.ts`,
     find: "if (admission) await admission;",
     put: "",
-    breaks: "The outcome of a quick job is acknowledged and dropped.",
+    breaks: "The failure of a quick job is acknowledged and dropped.",
+    killers: SENDING,
+  },
+  {
+    name: "quick-completion-is-dropped",
+    file: `${JOBS}/coordinator.ts`,
+    find: "round.changes, quick[at])",
+    put: "round.changes, [])",
+    breaks: "A job that ends before its adoption runs again.",
+    killers: SENDING,
+  },
+  {
+    name: "failure-joins-the-adoption",
+    file: STARTED,
+    find: 'outcome === "done" && ',
+    put: "",
+    breaks: "The error of a quick job is not stored.",
     killers: SENDING,
   },
   {
@@ -158,9 +174,9 @@ export const earmarkMutants: readonly Mutant[] = [
   {
     name: "expired-earmark-is-adopted",
     file: STARTED,
-    find: "if (!found.isInherited && !workers.isLeased(job)) return false;",
+    find: "if (found.records !== null && !workers.isLeased(job)) return false;",
     put: "",
-    breaks: "A job whose worker has died stays leased until the next failover.",
+    breaks: "A job whose lease has expired waits for a second one.",
     killers: SENDING,
   },
   {

@@ -16,16 +16,26 @@ import { EarmarkWorld, QUEUE } from "./earmark_world.ts";
 
 const STEPS = { steps: true, keepResultsMs: 60_000 };
 
-Deno.test("earmarks: a job starts before any entry, and its outcome waits for its admission", async () => {
+Deno.test("earmarks: a job starts before any entry, and a quick one needs only one", async () => {
   const world = await EarmarkWorld.start(STEPS);
   const poll = await world.poll("a", 1);
-  await world.delayScan();
-  await world.run(400);
+  const { index } = world;
   await world.add();
   const [job] = poll.response.jobs;
   assertEquals([job.offset, job.attempt, job.steps !== null, world.jobs.next], [0, 1, true, 0]);
   const { lost } = await world.settle(world.send("a", { results: [resultOf(job, "done")] }));
-  assertEquals([lost, world.jobs.oldestOpen], [[], 1]);
+  await world.run(500);
+  assertEquals([lost, world.jobs.oldestOpen, world.index - index], [[], 1, 1]);
+});
+
+Deno.test("earmarks: a failure waits for the admission of its job, and keeps its error", async () => {
+  const world = await EarmarkWorld.start(STEPS);
+  const poll = await world.poll("a", 1);
+  await world.add();
+  const error = { message: "broken", stack: null };
+  const results = [{ ...resultOf(poll.response.jobs[0], "reject"), error }];
+  await world.settle(world.send("a", { results }));
+  assertEquals([world.jobs.at(0).state, world.machine.failures.bytes > 0], ["dead", true]);
 });
 
 for (const entryMs of [3, 100]) {
@@ -194,12 +204,11 @@ Deno.test("earmarks: a job returns if its lease expires before it is admitted", 
   const world = await EarmarkWorld.start({ leaseMs: 1_000 });
   await world.run(3_000);
   await world.poll("a", 1);
-  world.unreadablePartition = 0;
-  await world.run(200);
+  world.fault = () => "lost";
   await world.add();
   await world.run(3_000);
-  world.unreadablePartition = null;
-  await world.run(3_000);
+  world.fault = () => "none";
+  await world.run(500);
   assertEquals(world.jobs.at(0).state, "waiting");
 });
 
