@@ -61,8 +61,9 @@ for (const id of ["a", "é".repeat(256)]) {
 
 Deno.test("a dead job stays, and holds its id, while the coordinator cannot read its rerun", () =>
   smallScenario(async ({ world, client, wait }) => {
-    const { client: queue, localFetches } = world.cluster.deployment.brokers[0].broker;
-    localFetches.fetch = () => null;
+    const { client: queue, localFetches, coordinators } =
+      world.cluster.deployment.brokers[0].broker;
+    localFetches.fetch = coordinators.earmarksOf = () => null;
     let isStalled = false;
     const send = queue.partitionRequest.bind(queue);
     queue.partitionRequest = async (topic, ...request) => {

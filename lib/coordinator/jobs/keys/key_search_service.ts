@@ -20,6 +20,7 @@ export function serveKeySearch(options: JobServiceOptions): void {
     };
     current();
     if (query.cursor === null) await group.addMissingPartitions(query);
+    if (query.state === "running") await group.coordinator.started.admission(group.name);
     return {
       clock,
       messages: new QueueMessages(client),

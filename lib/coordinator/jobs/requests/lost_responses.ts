@@ -62,7 +62,8 @@ export function listAboveOf(
   request: WorkRequest,
 ): number {
   const { servedRequests } = options.machine;
-  const needsList = request.knowsEarmarks && request.maxJobs > 0 &&
+  const needsList = request.knowsEarmarks &&
+    (request.maxJobs > 0 || request.leased?.length === 0) &&
     servedRequests.hasEarmarked(worker.key) && orphansOf(options, worker, request).length > 0;
   return needsList ? servedRequests.sequenceOf(worker.key)! : 0;
 }

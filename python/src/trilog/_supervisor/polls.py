@@ -104,6 +104,9 @@ class Polls:
             # The worker must not fail because of a server that hangs.
             with contextlib.suppress(asyncio.TimeoutError):
                 await asyncio.wait_for(self._list_jobs(), _SHORT_POLL_SECONDS)
+        if self._identity.has_left and self._identity.must_list:
+            with contextlib.suppress(asyncio.TimeoutError):
+                await asyncio.wait_for(self._list_jobs(), _SHORT_POLL_SECONDS)
 
     async def _end_poll(self) -> None:
         """The request is repeated, because it may overtake the poll.

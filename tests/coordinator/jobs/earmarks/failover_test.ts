@@ -40,6 +40,13 @@ for (const hasArrived of [true, false]) {
   });
 }
 
+Deno.test("earmarks: a worker that leaves is asked for its list, which releases an unsent job", async () => {
+  const { world } = await afterLostEntry();
+  const { listAbove } = await world.settle(world.send("a", { sequence: 2, leased: [] }));
+  await world.settle(world.send("a", { sequence: listAbove + 1, leased: [] }));
+  assertEquals([world.jobs.at(0).state, world.jobs.at(0).attempts], ["waiting", 0]);
+});
+
 Deno.test("earmarks: a request that an earmark covers neither gets nor releases its job", async () => {
   for (const back of [0, 5]) {
     const { world } = await afterLostEntry();
