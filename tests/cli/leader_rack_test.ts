@@ -20,7 +20,7 @@ Deno.test("leader-rack sets, shows and clears the rack, and refuses an unknown o
   };
   await cluster.settle(client.createTopic("orders", { partitions: 3 }));
   const { rack } = cluster.deployment.brokers[0];
-  assertEquals(await run(), "no leader rack is set\n");
+  assertEquals(await run(), "no leader rack is set, so queues follow their workers\n");
   assertMatch(await run({ rack }), new RegExp(`^leader rack: ${rack}\\. `));
   await assertRejects(() => run({ rack: "moon" }), Error, "Choose one of r0, r1, r2");
   await cluster.run(10_000);

@@ -30,7 +30,10 @@ export async function showLeaderRack(
   const report = leaderRackOf(status);
   if (report === null) {
     const { nearRacks, isLeaderRackOff: isOff } = status;
-    const lines = [...isOff ? [] : ["no leader rack is set"], ...nearRackLines(status)];
+    const lines = [
+      ...isOff ? [] : ["no leader rack is set, so queues follow their workers"],
+      ...nearRackLines(status),
+    ];
     return await printResult(
       output,
       { rack: null, isOff, nearRacks: nearRacks ?? [] },

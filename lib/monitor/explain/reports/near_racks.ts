@@ -17,8 +17,10 @@ function stateOf({ queues, onProbation, barredMs }: NearRackStatus): string {
   }
   const choice = `which is chosen to lead ${
     counted(queues, "queue")
-  }, because the workers are there`;
+  }, because their last jobs ran there`;
   if (onProbation.length === 0) return choice;
-  const wait = `After a failure or restart, ${onProbation.join(", ")} must first run for a while`;
+  const wait = `After a failure, a stall or a restart, ${
+    onProbation.join(", ")
+  } must first run for a while`;
   return `${choice}. ${wait}. ${remedy}`;
 }
