@@ -38,9 +38,7 @@ def ids(name: str, size: int) -> float:
 
 def singletons(name: str, size: int) -> float:
     queue = client.queue(name)
-    return timed(
-        lambda: [queue.add(at, id="x", singleton="replace") for at in range(size)]
-    )
+    return timed(lambda: [queue.add(at, id="x", singleton="replace") for at in range(size)])
 
 
 def signals(name: str, size: int) -> float:
@@ -70,9 +68,7 @@ def signals(name: str, size: int) -> float:
 def children(name: str, size: int) -> float:
     parents, parts = client.queue(name), client.queue(f"{name}-children")
     parts.handler(lambda _: "r" * 2000)
-    parents.handler(
-        lambda job: len(job.children("all", [parts.child(n) for n in range(size)]))
-    )
+    parents.handler(lambda job: len(job.children("all", [parts.child(n) for n in range(size)])))
     with working(parents, parts):
         return timed(lambda: parents.add(0).result(timeout=300))
 
