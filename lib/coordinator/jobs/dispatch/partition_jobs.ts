@@ -106,7 +106,7 @@ export class PartitionJobs {
       fifo: isFifoQueue ? new FifoDueTimes(sharePartition) : undefined,
       debouncer: this.debouncer,
       isInUse: () => this.isInUse,
-      cache: (fetched) => (ordered || this.isInUse) && this.readAhead.addScanned(fetched),
+      cache: (records) => (ordered || this.isInUse) && this.readAhead.addScanned(records),
       onChild: (offset, priority, hasKey) => this.promotion.add(offset, priority, hasKey),
       onAdmitted: lines?.offer.bind(lines),
     });

@@ -4,8 +4,9 @@
  */
 
 import type { Release } from "../../../base/load/byte_reservations.ts";
+import type { BatchRecord } from "../../../protocol/batch/batch_reader.ts";
 import type { OffsetRange } from "../../../protocol/batch/record_selection.ts";
-import type { FetchedRanges, FetchedRecords } from "../message_source.ts";
+import type { FetchedRanges } from "../message_source.ts";
 import type { DueJobs } from "./due_jobs.ts";
 import { LargeMessages } from "./large_messages.ts";
 import { memoryOfAll, type MessageCache } from "./message_cache.ts";
@@ -53,7 +54,7 @@ export class ReadAhead {
     this.waiters = new ReadWindow(cache, limits);
   }
 
-  addScanned({ records }: FetchedRecords): void {
+  addScanned(records: readonly BatchRecord[]): void {
     if (this.large.note(records).length > 0) return;
     // A page has whole batches, so it may be far larger than a window. The window then reads its part.
     const { maxWindowBytes = Infinity } = this.options.limits;
