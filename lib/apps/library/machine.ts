@@ -17,7 +17,7 @@ export interface CommandContext extends VersionContext {
 /**
  * A deterministic state machine. All its methods are synchronous. Commands and results are plain JSON
  * values. The items of a snapshot may also contain `undefined`, `NaN`, infinities, big integers, a
- * `Uint8Array` or a `Buffer`.
+ * `Uint8Array` or a `Buffer`. An item may take 32 MiB as JSON, and shared references are not kept.
  */
 export interface Machine {
   /** The highest version whose rules this code knows. The default is 1. */
@@ -33,12 +33,14 @@ export interface Machine {
   restore(items: Iterable<never>, context: VersionContext): void;
   /**
    * Replaces `snapshot` for a large state. The items are read in slices while later commands are
-   * applied, and must show the state at the time of this call.
+   * applied, and must show the state at the time of this call. A copy of a `Map` is not enough if
+   * `apply` changes the objects in it.
    */
   freeze?(context: VersionContext): Iterable<unknown>;
   /**
    * Returns a number that depends on the state, so that members also notice a difference that no result
-   * shows. It is called many times a second.
+   * shows. It is called many times a second. Adding or changing it needs a new `version`, and under
+   * the old version it must return the old value, which is 0 without this method.
    */
   checksum?(context: VersionContext): number;
   /** Releases the machine's resources, when the node stops or replaces it with a restored one. */

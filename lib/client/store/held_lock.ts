@@ -3,7 +3,8 @@
  *
  * The store counts the time to live from when it applies a request, and the holder counts from when
  * it first sent that request. The holder gives up after half of the time to live. The other half
- * allows for steps of the servers' clocks, and lets the holder end its work.
+ * allows for steps of the servers' clocks, and lets the holder end its work. The holder renews every
+ * sixth of the time to live, so only a third may be left when an outage begins.
  */
 
 import { ignoreBecause } from "../../base/async/ignored_failures.ts";

@@ -31,7 +31,8 @@ export interface TransactionOptions {
   readonly id?: string;
   /**
    * The time after which an unfinished transaction is aborted, in milliseconds. The maximum is
-   * 900,000, and the default is 30,000.
+   * 900,000, and the default is 30,000. It counts from when the client first sends a part of the
+   * transaction, so it does not limit how long your function runs.
    */
   readonly timeoutMs?: number;
   /** The compression that is applied to each batch. Defaults to `none`. */
