@@ -326,7 +326,8 @@ export class Consumer implements AsyncIterable<Message> {
   /**
    * Marks all messages of a partition before `offset` as done. Use it with `doneBy: "settle"`. It
    * has no effect if the partition has moved to another member, which will redeliver the messages.
-   * Pass the lowest offset that you are still processing, or a crash makes the group skip that message.
+   * Pass the lowest offset that you are still processing, or a crash makes the group skip that
+   * message.
    */
   settle(topic: string, partition: number, offset: number): void {
     integerOption("offset", offset, 0);

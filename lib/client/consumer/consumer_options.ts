@@ -119,8 +119,8 @@ export interface ConsumerOptions {
   /**
    * Called with partitions that are being revoked. No more of their messages are delivered, but
    * messages that were already delivered can still be committed. The partitions are released when
-   * those messages are committed and this listener has resolved, or after `revokeMs`. It is not called
-   * after a crash, so state that must match the committed offsets has to be saved before each commit.
+   * those messages are committed and this listener has resolved, or after `revokeMs`. It is not
+   * called after a crash, so save any state that must match the offsets before each commit.
    */
   readonly onRevoked?: PartitionListener;
   /**
