@@ -1,7 +1,7 @@
 /**
- * This benchmark (`deno task bench syncs FOLDER`) counts the syncs of three servers that share a disk
- * like a Mac's (device_syncs.c), beside those of the build in another checkout. It needs Linux and a C
- * compiler, writes a table in tools/bench/README.md and takes five minutes.
+ * This benchmark (`deno task bench syncs [FOLDER...]`) counts the syncs of three servers that share a
+ * disk like a Mac's (device_syncs.c). It needs Linux and a C compiler, and takes five minutes. It writes
+ * a table of tools/bench/README.md, or only prints one if it compares this build with those in the folders.
  *
  *     --rounds N    the number of fresh clusters of each build, of which the median is used (default 3)
  */
@@ -126,7 +126,6 @@ async function produce(address: string): Promise<void> {
 
 if (import.meta.main) {
   const flags = parseArgs(Deno.args, { string: ["rounds", "_"], default: { rounds: "3" } });
-  if (flags._.length !== 1) refuse("name the folder of one earlier checkout");
   const builds = await comparedBuilds(flags._.map(String));
   await withHarness(async (outer) => {
     const library = await compileLibrary(outer);
@@ -136,7 +135,7 @@ if (import.meta.main) {
       title,
       ...builds.map((_, at) => formatInteger(median(rounds.map((round) => round[at][row])))),
     ]);
-    await report("syncs", [
+    await report(builds.length === 1 ? "syncs" : null, [
       "syncs of three servers",
       "this build",
       ...builds.slice(1).map(releaseTitle),

@@ -1,7 +1,7 @@
 /**
  * This benchmark (`deno task bench distance [FOLDER]`) measures both libraries behind slow links, with
  * TLS and a token. FOLDER is a checkout of an earlier release with its `dist/trilog`. The benchmark
- * then also measures that release, alone and with this one, and writes a table of the figures.
+ * then also measures that release, alone and with this one, and only prints its table.
  */
 
 import { join, resolve } from "@std/path";
@@ -134,7 +134,7 @@ if (import.meta.main) {
       rows[at] = [...pairings[at].cells, ...rows[at], await run()];
     }
     const titles = [...TRANSFERS, COLD_START].map(({ title }) => title);
-    await report(earlier === null ? null : "distance", ["library", "server", ...titles], rows);
+    await report(earlier === null ? "distance" : null, ["library", "server", ...titles], rows);
   });
   // The relays may still hold the bytes of applications that have been ended.
   Deno.exit(0);

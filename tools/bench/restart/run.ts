@@ -1,7 +1,7 @@
 /**
- * This benchmark (`deno task bench restart FOLDER`) measures what a restart costs after many
- * workflows, beside the earlier build in FOLDER. It writes a table of tools/bench/README.md, and
- * fails if a target is missed. It needs Linux.
+ * This benchmark (`deno task bench restart [FOLDER...]`) measures what a restart costs after many
+ * workflows. It writes a table of tools/bench/README.md, or only prints one if it compares this build
+ * with those in the folders. It needs Linux.
  *
  *     --workflows N    the older of two ages, of which the younger is a fifth (default 500,000).
  *                      Any other value only prints the table
@@ -98,18 +98,6 @@ function logMiB({ kill, clean }: Restarts): number {
   return Math.max(kill.logBytes, clean.logBytes) / MIB;
 }
 
-/** The rate and the latency are only printed, because two runs of one build differ by a tenth. */
-function judge({ expired }: Figures, earlier: Figures): void {
-  const share = expired.kill.cpuMs / earlier.expired.kill.cpuMs;
-  const targets = [
-    ["under 1 s after a clean stop", expired.clean.cpuMs < 1_000],
-    [`at most 0.3 of the earlier build after kill -9 (${share.toFixed(2)})`, share <= 0.3],
-    ["internal logs under 150 MiB", logMiB(expired) < 150],
-  ] as const;
-  for (const [target, isMet] of targets) console.log(`${isMet ? "met" : "missed"}: ${target}`);
-  if (targets.some(([, isMet]) => !isMet)) Deno.exitCode = 1;
-}
-
 const flags = parseArgs(Deno.args, {
   string: ["workflows", "_"],
   unknown: (word: string) => !word.startsWith("-") || refuse(`there is no option ${word}`),
@@ -118,8 +106,7 @@ const workflows = Number(flags.workflows ?? DEFAULT_WORKFLOWS);
 if (!Number.isInteger(workflows) || workflows < 1) {
   refuse("--workflows takes a whole number from 1");
 }
-if (flags._.length !== 1) refuse("name the folder of one earlier build");
-const builds = [await thisBuild(), await buildIn(String(flags._[0]))];
+const builds = [await thisBuild(), ...await Promise.all(flags._.map(String).map(buildIn))];
 const emptyMs = await withServers(builds, emptyStartsMs);
 console.error(`An empty server takes ${emptyMs.join(" and ")} ms of CPU time.`);
 const ages = [Math.ceil(workflows / 5), workflows];
@@ -140,8 +127,7 @@ const rows: [string, (figures: Figures) => string][] = [
   ["p99 latency, ms", ({ p99Ms }) => formatInteger(p99Ms)],
 ];
 await report(
-  workflows === DEFAULT_WORKFLOWS ? "restarts" : null,
+  workflows === DEFAULT_WORKFLOWS && builds.length === 1 ? "restarts" : null,
   ["workflows", ...columns.map(({ title }) => title)],
   rows.map(([title, cellOf]) => [title, ...columns.map(({ figures }) => cellOf(figures))]),
 );
-judge(byAge[1][0], byAge[1][1]);

@@ -1,6 +1,6 @@
 /**
- * This benchmark (`deno task bench workflows [FOLDER]`) compares a workflow that has its default
- * settings with a queue without a history, with BullMQ, with the compiled checkout in FOLDER, and with a control.
+ * This benchmark (`deno task bench workflows`) compares a workflow that has its default
+ * settings with a queue without a history, with BullMQ, and with a control.
  * tools/bench/README.md describes the method. It needs Linux, root, a C compiler, Node.js, redis-server, and
  * bullmq and ioredis in NODE_PATH. It writes its table into the manual if no part or system is missing,
  * nothing is scaled, and there are at least two rounds of five seconds.
@@ -14,7 +14,7 @@
 import { parseArgs } from "@std/cli/parse-args";
 import { nowMs, sleep, withHarness } from "../../harness/harness.ts";
 import { findProgram } from "../../harness/programs.ts";
-import { buildIn, bundleLibrary, releaseTitle, thisBuild } from "../checkouts.ts";
+import { bundleLibrary, thisBuild } from "../checkouts.ts";
 import { measureInterleaved, refuse, report } from "../figures.ts";
 import { bullmq } from "../production/bullmq.ts";
 import { compileWire } from "../production/network.ts";
@@ -34,9 +34,9 @@ const SETTLE_MS = 15_000;
 type Subject = readonly [role: Role, system: System];
 
 const flags = parseArgs(Deno.args, {
-  string: ["only", "rounds", "seconds", "scale", "_"],
+  string: ["only", "rounds", "seconds", "scale"],
   default: { only: PARTS.join(), rounds: "4", seconds: "10", scale: "1" },
-  unknown: (word: string) => !word.startsWith("-") || refuse(`there is no option ${word}`),
+  unknown: (word: string) => refuse(`there is no option ${word}`),
 });
 const parts = String(flags.only).split(",");
 const [rounds, scale] = [Number(flags.rounds), Number(flags.scale)];
@@ -44,10 +44,8 @@ const seconds = Number(flags.seconds) * scale;
 if (parts.some((part) => !PARTS.includes(part))) refuse(`--only takes ${PARTS.join(", ")}`);
 if (!Number.isInteger(rounds) || rounds < 1) refuse("--rounds takes a whole number from 1");
 if (!(scale > 0 && seconds > 0)) refuse("--seconds and --scale take a number above 0");
-if (flags._.length > 1) refuse("name at most one folder");
 if (Deno.build.os !== "linux" || Deno.uid() !== 0) refuse("this benchmark needs Linux and root");
 for (const program of ["cc", "node"]) findProgram(program) ?? refuse(`install ${program}`);
-const earlier = flags._.length === 0 ? null : await buildIn(String(flags._[0]));
 const current = await thisBuild();
 const results: Partial<Record<Role, Rounds>> = {};
 
@@ -88,14 +86,12 @@ function measureIdle(groups: readonly [FigureName, readonly Subject[]][], plan: 
 
 await withHarness(async (harness) => {
   const library = await bundleLibrary(harness, current);
-  const earlierLibrary = earlier && await bundleLibrary(harness, earlier);
   const subjectsOn = (isAlone: boolean) => {
     const setup: Setup = { isAlone, usesToken: true };
     const subjects: [Role, System | null][] = [
       ["current", trilog(current, library, setup)],
       ["plain", isAlone ? trilog(current, library, { ...setup, omitsHistory: true }) : null],
       ["bullmq", bullmq(isAlone ? 0 : 1)],
-      ["earlier", earlier && trilog(earlier, earlierLibrary!, setup)],
       ["control", trilog(current, library, setup)],
     ];
     return subjects.filter((subject): subject is [Role, System] => subject[1] !== null);
@@ -113,9 +109,9 @@ await withHarness(async (harness) => {
   await measureIdle([["idleMs", onOne], ["idleMsOnThree", onThree]], { ...plan, warmingJobs });
 });
 
-const isComplete = PARTS.every((part) => parts.includes(part)) && earlier !== null &&
+const isComplete = PARTS.every((part) => parts.includes(part)) &&
   "bullmq" in results && scale === 1 && rounds >= 2 && seconds >= 5;
-const [[first, ...titles], rows] = tableOf(results, earlier ? releaseTitle(earlier) : "earlier");
+const [[first, ...titles], rows] = tableOf(results);
 await report(
   isComplete ? "workflows" : null,
   [`${first}, ${rounds} × ${seconds} s`, ...titles],

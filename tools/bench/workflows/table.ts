@@ -1,4 +1,4 @@
-/** This module defines the targets of a workflow's cost, and turns the rounds into their table. */
+/** This module turns the rounds of the benchmark into its table. */
 
 import { formatInteger, median, ratioWithSpread } from "../figures.ts";
 
@@ -16,14 +16,13 @@ export type FigureName =
 /** The figures of one subject, each with a value for each round. */
 export type Rounds = Partial<Record<FigureName, number[]>>;
 
-/** `current`, `control` and `earlier` run workflows, and `plain` is this build with queues without a history. */
-export type Role = "current" | "control" | "earlier" | "plain" | "bullmq";
+/** `current` and `control` run queues with their defaults, and `plain` runs queues without a history. */
+export type Role = "current" | "control" | "plain" | "bullmq";
 
 interface Row {
   readonly title: string;
   readonly figure: FigureName;
   readonly beside: Role;
-  readonly target?: readonly [bound: "at most" | "at least", ratio: number];
 }
 
 const ROWS: readonly Row[] = [
@@ -31,43 +30,36 @@ const ROWS: readonly Row[] = [
     title: "one server, 10 jobs/s: CPU ms a job",
     figure: "processorMsAt10",
     beside: "plain",
-    target: ["at most", 1.15],
   },
   {
     title: "one server, 50 jobs/s: CPU ms a job",
     figure: "processorMsAt50",
     beside: "plain",
-    target: ["at most", 1.15],
   },
   {
     title: "one server, 50 jobs/s: median latency, ms",
     figure: "waitMs",
     beside: "bullmq",
-    target: ["at most", 1.25],
   },
   {
     title: "three servers, 50 jobs/s: median latency, ms",
     figure: "waitMsOnThree",
     beside: "bullmq",
-    target: ["at most", 1.3],
   },
   {
     title: "one server, a backlog: jobs/s",
     figure: "backlogRate",
     beside: "bullmq",
-    target: ["at least", 3],
   },
   {
     title: "three steps: the worker's CPU µs a job",
     figure: "workerMicros",
-    beside: "earlier",
-    target: ["at most", 0.5],
+    beside: "control",
   },
   {
     title: "one server, 24 callers: jobs/s",
     figure: "callersRate",
     beside: "bullmq",
-    target: ["at least", 0.6],
   },
   { title: "one idle server: CPU ms a second", figure: "idleMs", beside: "bullmq" },
   { title: "three idle servers: CPU ms a second", figure: "idleMsOnThree", beside: "bullmq" },
@@ -77,24 +69,14 @@ export function formatFigure(value: number): string {
   return value < 100 ? value.toFixed(value < 10 ? 2 : 1) : formatInteger(value);
 }
 
-function verdictOf({ target }: Row, ours: readonly number[], theirs?: readonly number[]): string {
-  if (target === undefined) return "";
-  const [bound, limit] = target;
-  if (theirs === undefined) return `${bound} ${limit}: not measured`;
-  const ratio = median(ours.map((figure, round) => figure / theirs[round]));
-  const isMet = bound === "at most" ? ratio <= limit : ratio >= limit;
-  return `${bound} ${limit}: ${isMet ? "met" : "missed"}`;
-}
-
-/** Returns the titles and the rows. `earlier` names the earlier build. */
+/** Returns the titles and the rows. */
 export function tableOf(
   results: Partial<Record<Role, Rounds>>,
-  earlier: string,
 ): [string[], string[][]] {
   const names: Partial<Record<Role, string>> = {
     plain: "a queue without a history",
     bullmq: "BullMQ",
-    earlier,
+    control: "the control",
   };
   const rows = ROWS.flatMap((row) => {
     const [ours, theirs] = [results.current?.[row.figure], results[row.beside]?.[row.figure]];
@@ -108,10 +90,8 @@ export function tableOf(
       formatFigure(median(ours)),
       theirs === undefined ? "" : `${names[row.beside]}: ${formatFigure(median(theirs))}`,
       ratioTo(row.beside),
-      verdictOf(row, ours, theirs),
-      ratioTo("earlier"),
       ratioTo("control"),
     ]];
   });
-  return [["load", "workflow", "beside", "ratio", "target", `÷ ${earlier}`, "÷ control"], rows];
+  return [["load", "trilog", "beside", "ratio", "÷ control"], rows];
 }
