@@ -6,13 +6,7 @@ import { allPages, partsOf, readPage } from "../../tools/harness/manual_page.ts"
 
 /** The pages in docs/jobs that concern only one language, or a protocol instead of a library. */
 const PAGES_WITH_ONE_LANGUAGE = [
-  "coming-from-bullmq.md",
-  "coming-from-celery.md",
-  "coming-from-inngest.md",
-  "django.md",
-  "endpoints.md",
   "python.md",
-  "rest.md",
 ];
 
 function showsOneLanguage(page: string): boolean {

@@ -1,4 +1,4 @@
-/** This test compares the manual's table of retries with the backoff that the coordinator computes. */
+/** This test compares the manual's default retries with the backoff that the coordinator computes. */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { backoffAfter } from "../../lib/coordinator/jobs/failures/retries.ts";
@@ -8,22 +8,20 @@ import { readPage } from "../../tools/harness/manual_page.ts";
 /** The jitter of the job at this offset is zero. */
 const OFFSET = 0;
 
-function durationText(ms: number): string {
-  const parts = { min: Math.floor(ms / 60_000), s: ms % 60_000 / 1_000 };
-  return Object.entries(parts).filter(([, count]) => count > 0)
-    .map(([unit, count]) => `${count} ${unit}`).join(" ");
-}
-
-Deno.test("the table of retries shows each default backoff, and their sum", () => {
+Deno.test("the table of retries shows the defaults, and the page shows their sum", () => {
   const { retries } = DEFAULT_WORK_SETTINGS;
-  let totalMs = 0;
-  const expected = Array.from({ length: retries }, (_, at) => {
-    const backoffMs = backoffAfter(DEFAULT_WORK_SETTINGS, at + 1, OFFSET);
-    totalMs += backoffMs;
-    return [String(at + 1), durationText(backoffMs), durationText(totalMs)];
-  });
+  const backoffs = Array.from(
+    { length: retries },
+    (_, at) => backoffAfter(DEFAULT_WORK_SETTINGS, at + 1, OFFSET),
+  );
   const page = readPage("docs/jobs/retries.md");
-  const rows = page.match(/^\| \d+ .*/gm)!.map((row) => row.split(/ *\| */).slice(1, -1));
-  assertEquals(rows, expected);
-  assertStringIncludes(page, `has ${retries + 1} attempts`);
+  const defaults = page.match(/^\| `.*/gm)!.map((row) => row.split(/ *\| */).at(-2));
+  assertEquals(defaults, [
+    String(retries),
+    `${backoffs[0] / 1_000} s`,
+    `${backoffs.at(-1)! / 60_000} min`,
+  ]);
+  const minutes = backoffs.reduce((sum, ms) => sum + ms) / 60_000;
+  const rounded = Math.round(minutes / 10) * 10;
+  assertStringIncludes(page, `has ${retries + 1} attempts in about ${rounded} minutes`);
 });

@@ -56,5 +56,5 @@ Deno.test("the reference lists every metric of jobs, and the guide names no othe
   ]);
   const listed = namesIn("reference/metrics.md");
   assertEquals(exported.difference(listed), new Set());
-  assertEquals(namesIn("jobs/failures.md").difference(listed), new Set());
+  assertEquals(namesIn("jobs/retries.md").difference(listed), new Set());
 });

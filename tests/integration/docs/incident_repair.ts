@@ -1,4 +1,4 @@
-/** This script follows the section "Repair" of docs/jobs/failures.md in a real browser. */
+/** This script repairs the jobs of incident_test.ts in a real browser. */
 
 import { assertEquals } from "@std/assert";
 import { findChromium } from "../../../tools/harness/programs.ts";

@@ -21,19 +21,21 @@ await withHarness(async (harness) => {
   await harness.startCommand(redis, ...flags).line("stdout", /Ready to accept/);
   const packages = ["bullmq@6.9.0", "ioredis@6.2.0", "tsx@4.23.16"];
   const project = await projectWith(harness, npm, "module", ...packages);
-  const save = (page: string, ...names: string[]) =>
-    partsOf(readPage(page))
-      .filter((part) => part.kind === "block" && "tested by" in part.annotations)
+  const save = (language: string, ...names: string[]) =>
+    partsOf(readPage("docs/jobs/switching.md"))
+      .filter((part) =>
+        part.kind === "block" && "tested by" in part.annotations && part.language === language
+      )
       .forEach(({ text }, at) =>
         Deno.writeTextFileSync(join(project, names[at]), text.replaceAll("6379", port))
       );
 
-  save("docs/jobs/coming-from-bullmq.md", "welcome.mts");
+  save("ts", "welcome.mts");
   const printed = await runOk(harness, project, node, "--import", "tsx", "welcome.mts");
   assertEquals(printed, "sent to ann\n");
   console.log("BullMQ: ok");
 
-  save("docs/jobs/coming-from-celery.md", "tasks.py", "signup.py");
+  save("python", "tasks.py", "signup.py");
   const python = await environmentWith("trilog-celery", "celery[redis]==5.7.0");
   const words = ["-m", "celery", "-A", "tasks", "worker", "--concurrency", "4"];
   const worker = startIn(harness, project, python, ...words);

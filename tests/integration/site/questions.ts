@@ -6,7 +6,7 @@
 export const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
   "How do I retry a failed job?": [
     "jobs/retries.html",
-    "jobs/managing.html#retry-jobs",
+    "jobs/managing.html#retry-or-run-again",
   ],
   "How do I run a job every night?": ["jobs/schedules.html"],
   "How can I delay a job?": ["jobs/enqueue.html"],
@@ -17,8 +17,7 @@ export const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
     "production.html#4-take-a-backup",
   ],
   "What happens when a worker crashes?": [
-    "reference/workers.html#when-a-worker-dies",
-    "reference/workers.html#poison-jobs-that-crash-their-worker",
+    "jobs/workers.html#when-a-worker-crashes",
     "jobs/workers.html#long-jobs-and-the-lease",
     "jobs/retries.html#a-job-may-run-twice",
   ],

@@ -20,15 +20,15 @@ export const REQUESTED_EFFECTS = {
     sentence: "Retention limits and compaction delete messages on purpose.",
   },
   deleted_records: {
-    page: "streams/topics.md",
+    page: "streams.md",
     sentence: "Kafka's `DeleteRecords` deletes the messages of a partition before a given offset.",
   },
   deleted_topic: {
-    page: "streams/topics.md",
+    page: "streams.md",
     sentence: "`trilog topic delete orders` deletes all messages",
   },
   new_topic: {
-    page: "reference/queues.md",
+    page: "jobs/managing.md",
     sentence: "remembers no ids, so it accepts each of them once more",
   },
   deleted_group: {
@@ -41,33 +41,30 @@ export const REQUESTED_EFFECTS = {
       "message again that the topic still has.",
   },
   consumer_reset: {
-    page: "streams/consumer-groups.md",
+    page: "streams.md",
     sentence: "stop all its members and reset its offsets",
   },
   rerun: {
-    page: "jobs/history.md",
+    page: "jobs/managing.md",
     sentence: "adds a new job with the input, key, headers and priority of one that has finished",
   },
   reused_id: {
-    page: "reference/queues.md",
-    sentence: "**The newest job with an id** may be a [child]",
+    page: "jobs/enqueue.md",
+    sentence: "If several jobs have had the same id, it refers to the newest one.",
   },
   sqs_purge: { page: "sqs.md", sentence: "It takes effect at once, and may be repeated" },
-  purged_ids: {
-    page: "reference/queues.md",
-    sentence: "SQS's `PurgeQueue` frees all ids of its topic.",
-  },
+  purged_ids: { page: "sqs.md", sentence: "It frees the deduplication ids." },
   sqs_move: { page: "sqs.md", sentence: "moves dead letters back to their queues" },
   restore: {
-    page: "operations/disaster-recovery.md",
+    page: "operations/backup-and-restore.md",
     sentence: "Everything that was written after the backup is missing afterwards.",
   },
   unclean_recovery: {
-    page: "operations/lost-majority.md",
+    page: "operations/recovery.md",
     sentence: "This can lose acknowledged messages, and it cannot be undone.",
   },
   salvage: {
-    page: "operations/salvage.md",
+    page: "operations/recovery.md",
     sentence: "This loses acknowledged messages, and it cannot be undone.",
   },
 } as const satisfies Readonly<Record<string, Quotation>>;
