@@ -48,6 +48,8 @@ export interface DeadlineOptions {
   /**
    * How long the call may take, including the creation of its queue, its wait behind other calls and
    * its retries. It does not limit how long the job runs. Defaults to the client's `timeoutMs`.
+   * Without either, `add` gives up after 120 seconds, or 30 with an id, and after 15 if it cannot create
+   * its queue. Once a request has gone unanswered, it is retried for at most a minute, or five without an id.
    */
   readonly timeoutMs?: number | undefined;
   /** Ends the call when it aborts, with `cancelled` or `outcome_unknown`. It cancels no stored job. */

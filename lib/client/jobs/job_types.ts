@@ -225,7 +225,10 @@ export interface JobGroupSettings {
   readonly longestBackoffMs: number;
   /** How long a worker keeps its jobs without contacting the coordinator. */
   readonly leaseMs: number;
-  /** The topic that receives copies of dead jobs, or null if there is none. */
+  /**
+   * The topic that receives copies of dead jobs, or null if there is none. A job gets no copy if it is
+   * too large for that topic, or has no key although the topic is compacted.
+   */
   readonly deadLetters: string | null;
   /** Whether jobs with the same key run one at a time, in order. */
   readonly ordered: boolean;

@@ -11,7 +11,8 @@ import type { BytesOrText, OutgoingHeader } from "../producer/outgoing.ts";
 export interface ScheduleOptions {
   /**
    * A cron expression such as `0 3 * * *`, or a name such as `@hourly`. If the expression has six
-   * fields, the first field specifies the seconds.
+   * fields, the first field specifies the seconds, and a seventh specifies the year. Sunday is 0. Each job
+   * has the headers `trilog-schedule`, with the schedule's name, and `trilog-tick`, with the time of its tick.
    */
   readonly cron: string;
   /** The time zone of the expression, such as `Europe/Berlin`. Defaults to `UTC`. */
