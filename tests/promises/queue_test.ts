@@ -4,10 +4,12 @@
  */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
+import { join } from "@std/path";
+import { Client } from "trilog/client";
 import { assertAccessible, launch, openPage } from "../integration/browser.ts";
 import { withoutDuplicates } from "../integration/kafka/client.ts";
 import { kafkaClients } from "../integration/kafka/present.ts";
-import { eventually } from "../../tools/harness/harness.ts";
+import { eventually, ROOT } from "../../tools/harness/harness.ts";
 import { RetryingClient } from "../e2e/http_client.ts";
 import { asText, numberedLines } from "../../tools/harness/queue_cluster.ts";
 import { sharedCluster } from "../e2e/shared_cluster.ts";
@@ -17,6 +19,7 @@ const COUNT = 100;
 const text = asText(numberedLines(0, COUNT));
 
 const test = sharedCluster({ http: true });
+const connect = ({ bootstrap }) => Client.connect({ bootstrap: bootstrap.split(",") }, 60_000);
 
 test("messages go from each Kafka client to trilog's and back", async ({ harness, cluster }) => {
   const servers = cluster.brokerAddresses;
@@ -68,6 +71,40 @@ test("the dashboard's first page is live, accessible and without errors", async 
   await assertAccessible(page, "the first page");
   assertEquals(errors, []);
 }, chromium === null);
+
+test("a workflow continues after its last stored step when its worker is killed", async ({ harness, cluster, topic }) => {
+  using stack = new DisposableStack();
+  const client = stack.adopt(await connect(cluster), (one) => one.close());
+  const program = [Deno.execPath(), "run", "-A", join(ROOT, "tests/promises/stuck_worker.ts")];
+  const first = harness.startCommand(...program, cluster.bootstrap, topic);
+  const queue = client.queue(topic, { leaseMs: 2_000 });
+  const job = await queue.add(null);
+  await first.line("stdout", /^shipping/);
+  await first.kill();
+  queue.process(async (job) => [
+    await job.step("charge", () => "the second worker"),
+    await job.step("ship", () => "the second worker"),
+  ], { stopOnSignal: false });
+  assertEquals(await job.result(), ["the first worker", "the second worker"]);
+});
+
+test("jobs are added and run while their leader is frozen", async ({ cluster, topic }) => {
+  using stack = new DisposableStack();
+  const client = stack.adopt(await connect(cluster), (one) => one.close());
+  const queue = client.queue(topic);
+  queue.process(({ data }) => data * 2, { stopOnSignal: false });
+  const double = async (number: number) => await (await queue.add(number)).result();
+  assertEquals(await double(1), 2);
+  const { process } = await cluster.leader(topic);
+  process.signal("SIGSTOP");
+  try {
+    assertEquals(await Promise.all([2, 3, 4].map(double)), [4, 6, 8]);
+  } finally {
+    process.signal("SIGCONT");
+  }
+  assertEquals(await double(5), 10);
+  await cluster.allOk();
+}, Deno.build.os === "windows");
 
 test("a dead broker is explained, and all data survives kill -9 of every server", async ({ cluster, topic }) => {
   await cluster.createTopic(topic);
