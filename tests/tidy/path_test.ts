@@ -8,7 +8,7 @@ import { dirname, join } from "node:path/posix";
 import { partsOf, readPage } from "../../tools/harness/manual_page.ts";
 
 const FIRST_PAGE = "docs/operations/install.md";
-const MAX_PAGES = 8;
+const MAX_PAGES = 6;
 
 /** Returns the pages that a reader reaches by following each page's link "Next". */
 function pagesOfPath(): string[] {
@@ -22,7 +22,7 @@ function pagesOfPath(): string[] {
 
 const pages = pagesOfPath();
 
-Deno.test("the path leads to production in at most eight pages", () => {
+Deno.test("the path leads to production in at most six pages", () => {
   assertEquals(pages.at(-1), "docs/production.md");
   assertLessOrEqual(pages.length, MAX_PAGES);
 });

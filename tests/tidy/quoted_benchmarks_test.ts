@@ -9,13 +9,20 @@ import { join, relative } from "@std/path";
 import { findSystems } from "../../tools/bench/production/systems.ts";
 import { ROOT } from "../../tools/harness/harness.ts";
 
-/** For each row of the README's figures, the files of tools/bench that open its queues. */
+/** For each item of the README's figures, the files of tools/bench that open its queues. */
 const SOURCES: Record<string, string[]> = {
-  Jobs: ["production/*", "workflows/*", "work.ts", "job_queues.ts", "steps/trilog_loads.ts"],
+  Jobs: [
+    "production/*",
+    "workflows/*",
+    "work.ts",
+    "job_queues.ts",
+    "steps/trilog_loads.ts",
+    "jobs/everyday.ts",
+    "peers/single_jobs.mjs",
+    "silence/probes/*",
+  ],
   Python: ["python/{jobs,adds}.py"],
   Streams: [],
-  Cost: ["production/*", "jobs/everyday.ts", "peers/single_jobs.mjs"],
-  Failover: ["silence/probes/*"],
 };
 
 const read = (...path: string[]) => Deno.readTextFileSync(join(ROOT, ...path));
@@ -26,9 +33,9 @@ function departsFromDefaults(line: string): boolean {
   return /\.queue[<(]|\bhistory\s*[:=]|\bopen(WithoutHistory|LeanQueue)\b/.test(line);
 }
 
-Deno.test("the files behind every row of the README's figures are known", () => {
+Deno.test("the files behind every item of the README's figures are known", () => {
   const section = read("README.md").split("\n## Figures\n")[1].split("\n## ")[0];
-  const rows = [...section.matchAll(/^\| (\w[^|]*?) +\|/gm)].map(([, title]) => title);
+  const rows = [...section.matchAll(/^- \*\*(\w+)\.\*\*/gm)].map(([, title]) => title);
   assertEquals(rows, Object.keys(SOURCES));
 });
 

@@ -5,11 +5,6 @@ import { VERSION } from "../../lib/base/version.ts";
 import { allPages, readPage } from "../../tools/harness/manual_page.ts";
 
 const NOTES = "docs/reference/upgrade-notes.md";
-/** The pages that name earlier versions on purpose. A figure names the version that was measured. */
-const PAGES_WITH_HISTORY = [
-  NOTES,
-  "docs/figures.md",
-];
 
 // `npm pack` refuses a package.json without a version.
 Deno.test("package.json has the version of deno.json", () => {
@@ -21,7 +16,7 @@ Deno.test("the upgrade notes describe this version", () => {
 });
 
 Deno.test("no page shows another version of trilog", () => {
-  const pages = allPages().filter((page) => !PAGES_WITH_HISTORY.includes(page));
+  const pages = allPages().filter((page) => page !== NOTES);
   const outdated = pages.flatMap((page) =>
     [...readPage(page).matchAll(/\btrilog[ @-](\d+\.\d+\.\d+)/g)]
       .filter(([, version]) => version !== VERSION).map(([text]) => `${page}: ${text}`)
