@@ -14,6 +14,17 @@ export const command = defineCommand({
     "joins it stores a second replica. With three servers, the cluster survives the\n" +
     "failure of any one of them.\n" +
     "\n" +
+    "On an empty directory, a server joins the cluster of the servers in --join. If that\n" +
+    "list includes the server itself, and all of them are empty and have the same list,\n" +
+    "they create a cluster. A server that has data stays in its own cluster.\n" +
+    "\n" +
+    "With --cores, the processes divide the memory equally, and clients must reach all of\n" +
+    "their ports. Each partition is served by one process. If you restart the server with\n" +
+    "fewer cores, it moves the data of the surplus processes to the others.\n" +
+    "\n" +
+    "The server raises its limit of open files to the hard limit, which must be at least\n" +
+    "128. A limit of 4,096 suits about 900 partitions, and 16,384 about 9,000.\n" +
+    "\n" +
     'With --json, the server prints {"address":"HOST:PORT"} on standard output. If the\n' +
     "port in --listen is 0, that line shows which free port was chosen.",
   examples: [
