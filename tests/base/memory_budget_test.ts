@@ -134,7 +134,7 @@ Deno.test("a ping carries the budget after the fields that 0.5.0 reads", () => {
 });
 
 Deno.test("the manual's table of sizes is at most a twentieth below the real shares", () => {
-  const page = Deno.readTextFileSync(new URL("../../docs/operations/memory.md", import.meta.url));
+  const page = Deno.readTextFileSync(new URL("../../docs/production.md", import.meta.url));
   const rows = page.split("\n").filter((line) => /^\| \d/.test(line));
   assertEquals(rows.length, 4);
   for (const row of rows) {

@@ -1,6 +1,6 @@
 /**
  * These tests check the steps of the release workflow that follow the compilation, and the commands
- * of docs/operations/platforms.md that install a released binary.
+ * of docs/operations/install.md that install a released binary.
  */
 
 import { assertEquals, assertRejects, assertStringIncludes, assertThrows } from "@std/assert";
@@ -61,8 +61,10 @@ processes.test("a release keeps only the binaries that have passed their trial",
 
 onLinux.test("the documented commands verify and install a released binary", async (harness) => {
   const folder = downloaded(harness);
-  const [{ text }] = partsOf(readPage("docs/operations/platforms.md"))
-    .filter((part) => part.kind === "block" && "tested by" in part.annotations);
+  const [{ text }] = partsOf(readPage("docs/operations/install.md"))
+    .filter((part) =>
+      part.kind === "block" && part.annotations["tested by"]?.endsWith("release_test.ts")
+    );
   const commands = text.replace("x86_64-unknown-linux-gnu", Deno.build.target)
     .replaceAll("~", folder);
   const shell = harness.startCommand("bash", "-ec", `cd '${folder}'\n${commands}`);

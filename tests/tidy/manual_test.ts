@@ -74,7 +74,7 @@ function commentedLinesOf(markdown: string): string[] {
 Deno.test("a newcomer's commands have no comments, which zsh and cmd.exe pass as arguments", () => {
   assertEquals(commentedLinesOf("```sh\n# a\nb # c\nd#e\n```\n"), ["# a", "b # c"]);
   assertEquals(
-    ["README.md", "docs/operations/install.md", "docs/operations/platforms.md"].map(readPage)
+    ["README.md", "docs/operations/install.md"].map(readPage)
       .flatMap(
         commentedLinesOf,
       ),

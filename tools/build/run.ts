@@ -2,7 +2,7 @@
  * This script (`deno task compile`, or `compile.sh`) builds dist/trilog and tries it. It builds the
  * compiled form with `deno compile`. If Deno's base runtime (denort) is unavailable or the result
  * fails its trial, it builds the self-extracting form, or the folder form for Windows. It prints
- * which form it built, and why. docs/operations/platforms.md describes the forms.
+ * which form it built, and why. docs/operations/install.md says how well each is tested.
  *
  *     --target TARGET       builds dist/trilog-TARGET for another platform, which is not tried
  *     --form FORM           builds this form or fails: compiled, self-extracting or folder

@@ -163,7 +163,7 @@ async function restoreOnly({ shop, operator }, first: Advice, FILE: string) {
   for (const command of result.advice.commands) await operator.run(result.advice.command(command));
 }
 
-/** This runs the commands for a cluster with TLS of docs/operations/grow.md. */
+/** This runs the commands for a cluster with TLS of docs/operations/changing-a-cluster.md. */
 async function moreServers({ machines, spares, shop, operator, afterwards }) {
   for (const machine of machines) {
     await machine.setFreeSpace(900);
@@ -200,7 +200,7 @@ async function lostData(week) {
   assertEquals((await operator.diagnose(["cluster_closed"])).page(), page);
   const isComplete = new RegExp(`CLOSED.*${machines.length} brokers alive`);
   await operator.watch(page.command("cluster status"), isComplete);
-  await operator.run(page.command("cluster restore"));
+  await operator.run(page.command("restic dump"));
   oldData.isRestored = true;
   await releasePreorders();
   await operator.run(page.command("trilog-backup"));

@@ -2,7 +2,7 @@
  * This script (`deno task suite five-replicas`) runs one application while its cluster goes to five
  * replicas, loses each pair of servers with their disks, and returns to three. No call and no job of
  * the application may fail, and every acknowledged message must still be there at the end. It
- * runs the commands of "Survive two failures" in docs/operations/grow.md.
+ * runs the commands of "Survive two failures" in docs/operations/changing-a-cluster.md.
  */
 
 import { assert, assertEquals } from "@std/assert";

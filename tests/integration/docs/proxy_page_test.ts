@@ -1,4 +1,4 @@
-/** This test opens the dashboard in a real browser, through nginx as the manual configures it. */
+/** This test opens the dashboard in a real browser, through nginx with deploy/nginx.conf. */
 
 import { assertEquals } from "@std/assert";
 import { join } from "@std/path";
@@ -9,10 +9,9 @@ import { launch, openPage } from "../browser.ts";
 const [chromium, nginx] = [findChromium(), findProgram("nginx", ["nginx"], ["-v"])];
 const withPrograms = skippedIf(chromium === null || nginx === null);
 
-/** Returns the manual's configuration, with other addresses and inside a complete file. */
+/** Returns that configuration, with other addresses and inside a complete file. */
 function configuration(directory: string, proxy: string, server: string): string {
-  const manual = Deno.readTextFileSync(join(ROOT, "docs/operations/networking.md"));
-  const site = /^upstream [^`]+/m.exec(manual)![0]
+  const site = Deno.readTextFileSync(join(ROOT, "deploy/nginx.conf"))
     .replace(/127\.0\.0\.1:(900\d|8080)/g, (_, port) => port === "8080" ? proxy : server);
   const paths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
     .map((kind) => `${kind}_temp_path ${directory}/${kind};`).join(" ");

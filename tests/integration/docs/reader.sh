@@ -121,8 +121,8 @@ printed() { _find "$*" && cat "$_logs/terminal$_found"; }
 # in_browser FILE: runs a script of this folder that follows a page's instructions in Chromium.
 in_browser() { (cd "$REPOSITORY" && deno run -A --no-check "tests/integration/docs/$1"); }
 
-# practice_cluster FLAG...: starts the cluster with which docs/operations/README.md lets the reader
-# rehearse, and gives it its messages.
+# practice_cluster FLAG...: starts the practice cluster of docs/operations/changing-a-cluster.md, and
+# gives it its messages.
 practice_cluster() {
   local _id _join=127.0.0.1:9001,127.0.0.1:9002,127.0.0.1:9003
   for _id in 1 2 3; do
@@ -141,6 +141,12 @@ _type_at() {
   printf '%s\n' "$_command" >&"${_inputs[_found]}"
   eventually 'tail -c "+$_from" "$_file" >"$_log"; _matches "(?m)^$_pattern" <"$_log"' ||
     _fail "the output differs"
+}
+
+# type_at ID COMMAND PATTERN: does the same in a hidden step, which chooses the node.
+type_at() {
+  local _command=$2 _pattern=$3
+  _type_at "$1"
 }
 
 # Checks that each terminal has printed what the page shows, and that none has failed by itself.
