@@ -87,7 +87,7 @@ const retryAppend: Action<PartitionMachine> = (random) => {
   return { bytes, baseline, feature: "append_unique.isRetry" };
 };
 
-const PARTITION_LOGS: LogGenerator<PartitionMachine> = {
+export const PARTITION_LOGS: LogGenerator<PartitionMachine> = {
   ...SEVENTH_PARTITION_LOGS,
   level: EIGHTH_LEVEL,
   actions: [

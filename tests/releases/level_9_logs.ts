@@ -44,7 +44,7 @@ const jump: Action<MetadataMachine> = (random, machine) => ({
   feature: random.pick(Object.keys(JUMPS).filter((feature) => JUMPS[feature](machine))),
 });
 
-const MANAGER_LOGS: LogGenerator<MetadataMachine> = {
+export const MANAGER_LOGS: LogGenerator<MetadataMachine> = {
   ...EIGHTH_MANAGER_LOGS,
   level: NINTH_LEVEL,
   entries: 600,

@@ -37,6 +37,8 @@ import {
 } from "./level_9_data.ts";
 import { storeLibrarySnapshot } from "./level_9_library.ts";
 import { LEVEL_9_LOGS } from "./level_9_logs.ts";
+import { answersOfLevel10, fillLevel10 } from "./level_10_data.ts";
+import { LEVEL_10_LOGS } from "./level_10_logs.ts";
 import { messagesOf } from "./messages.ts";
 import {
   answersOfServer,
@@ -313,6 +315,12 @@ async function makeLevel9(client: string, raft: string): Promise<object> {
   return answers;
 }
 
+async function makeLevel10(client: string): Promise<object> {
+  Deno.writeFileSync(join(work, "kept", "level-10-logs"), await recordLogs(source, LEVEL_10_LOGS));
+  const fill = (run: Run, listen: string) => fillLevel10(run, client, listen);
+  return await recordServer("level-10", [], fill, answersOfLevel10);
+}
+
 /** Records three nodes of the bank or the store. `input` has one command per line. */
 async function makeNodes(
   program: "atm" | "kv",
@@ -403,6 +411,7 @@ try {
     level7: await makeLevel7(client),
     level8: await makeLevel8(client),
     level9: await makeLevel9(client, raft),
+    level10: await makeLevel10(client),
     bank: await makeNodes("atm", 30, deposits, BANK),
     store: await makeNodes("kv", 40, entries, STORE),
   };

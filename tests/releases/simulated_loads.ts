@@ -30,13 +30,21 @@ export const SIMULATED_LOADS: readonly Load[] = [
   ["late signals", GroupMachine, () => simulateCluster(1, ["carts"])],
 ];
 
-function simulateCluster(seed: number, workloads: readonly string[]): Promise<void> {
-  return simulatePlan(seed, { ...PRESETS.cluster, workloads: () => workloads, loadMs: 10_000 });
+export function simulateCluster(
+  seed: number,
+  workloads: readonly string[],
+  at = level,
+): Promise<void> {
+  return simulatePlan(seed, { ...PRESETS.cluster, workloads: () => workloads, loadMs: 10_000 }, at);
 }
 
 /** Simulates a cluster with faults. It has the real limits, as the twins do. */
-async function simulatePlan(seed: number, preset: typeof PRESETS.cluster): Promise<void> {
-  const plan = drawPlan(seed, { ...preset, cluster: { limits: {}, hasOracles: true }, level });
+async function simulatePlan(
+  seed: number,
+  preset: typeof PRESETS.cluster,
+  at = level,
+): Promise<void> {
+  const plan = drawPlan(seed, { ...preset, cluster: { limits: {}, hasOracles: true }, level: at });
   const { outcome, detail } = await simulate(seed, { plan });
   assertEquals({ seed, outcome, detail }, { seed, outcome: "ok", detail: "" });
 }
