@@ -84,7 +84,8 @@ export interface SignalOptions {
 export interface StepOptions {
   /**
    * How often this step is retried before it throws a `StepError`. It defaults to the
-   * queue's `retries`, and cannot be more.
+   * queue's `retries`, and cannot be more. Failed attempts are counted for the whole job since its
+   * last stored step, so a parallel step can add retries, and an error outside steps uses one up.
    */
   readonly retries?: number | undefined;
   /**
