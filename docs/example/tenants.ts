@@ -1,5 +1,6 @@
 // 500 tenants share one queue, and one of them sends 20,000 jobs at once. This program shows how
-// long the others wait. Kill any one server of three while it runs.
+// long the others wait. Kill any one server of three while it runs. In a clone,
+// `deno task suite tenants` runs it.
 
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";

@@ -1,6 +1,6 @@
 /**
  * This test runs the commands that build and install trilog, in a clean copy of the project. They
- * are those of README.md, docs/operations/install.md and docs/example/README.md. The runner in docs/
+ * are those of README.md, docs/operations/install.md and docs/recipes.md. The runner in docs/
  * runs the rest of these pages with the result of one build.
  */
 
@@ -77,7 +77,7 @@ test("the README's commands build trilog and install its library in a clean copy
   const library = `node -e 'import("trilog").then(({ Client }) => console.log(Client.name))'`;
   const installed = await run(harness, copy, `${install}${library}\ntrilog --version`);
   assertMatch(installed, /^\w*Client\ntrilog \d/m);
-  const [example] = blocksOf("docs/example/README.md");
+  const [example] = blocksOf("docs/recipes.md");
   // The package has just been built with the same command.
   const [build, ...steps] = example.split("\n");
   assertStringIncludes(install, `\n${build}\n`);
