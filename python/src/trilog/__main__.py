@@ -13,7 +13,11 @@ def _parser() -> argparse.ArgumentParser:
         help="run the handlers of queues",
         description="Runs the handlers of queues until SIGTERM or Ctrl-C. It connects as the "
         "client of each queue does. A client without options reads TRILOG_BOOTSTRAP, "
-        "TRILOG_TLS_CA, TRILOG_USER, TRILOG_PASSWORD_FILE and TRILOG_TOKEN_FILE.",
+        "TRILOG_TLS_CA, TRILOG_USER, TRILOG_PASSWORD_FILE and TRILOG_TOKEN_FILE. "
+        "TRILOG_WORKER_PROCESS numbers the handler processes from 0. They receive SIGHUP, SIGUSR1 "
+        "and SIGUSR2 if your modules handle those signals. On Windows, the command runs the "
+        "handlers itself, and refuses the flags for processes. The exit status is 0 after a "
+        "graceful stop, 2 for wrong arguments or declarations, and otherwise 1.",
     )
     worker.add_argument(
         "queues",

@@ -80,6 +80,9 @@ class Client(_BaseClient):
     repeated on the others for `timeout`, which is 30 seconds by default. The login is `user` and
     `password`, or the client `token`. `tls_ca` is the path of a CA's certificate, or "system".
     With `opentelemetry=True`, it creates spans for the jobs that it adds and runs.
+
+    It ignores `HTTP_PROXY` and `HTTPS_PROXY`. At most 64 of its requests are in flight. Another 64
+    calls that wait for a job learn of its result at once, and further ones poll.
     """
 
     def __init__(

@@ -2,8 +2,8 @@
  * This script (`deno task suite python-install`) installs both Python distributions into new
  * environments without Node.js and Deno: from wheels, as docs/jobs/python.md says, and from the git
  * URL of this repository's last commit, as docs/operations/install.md says. It then follows
- * docs/jobs/django.md. It also installs what docs/example/README.md needs, and
- * the wheels that a release uploads.
+ * the first of those pages. It also installs what docs/recipes.md needs, and the wheels that a
+ * release uploads.
  */
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
@@ -16,7 +16,7 @@ import { runScript } from "../docs/run.ts";
 import { scriptOf } from "../docs/script.ts";
 import { findModernPython } from "../../../tools/harness/python_tools.ts";
 
-const PRODUCTION = "docs/jobs/django.md";
+const GUIDE = "docs/jobs/python.md";
 const TEST = `
 import importlib.util, trilog
 queue = trilog.Client().queue("doubles")
@@ -54,17 +54,17 @@ await withHarness(async (harness) => {
   const run = (cwd: string, ...lines: string[]) =>
     outputOf(["bash", "-ec", lines.join("\n")], { cwd, env });
 
-  const fromWheels = commandsOf("docs/jobs/python.md").at(-1)!;
+  const fromWheels = commandsOf(GUIDE).at(-1)!;
   await run(wheels, "python3 -m venv .venv", ". .venv/bin/activate", fromWheels);
   Deno.writeTextFileSync(join(wheels, "test_job.py"), TEST);
   const summary = await run(wheels, ".venv/bin/pip install -q pytest", ".venv/bin/pytest -q");
   assertStringIncludes(summary, "1 passed");
   console.log("wheels: installed, and the fixture's server has run a job");
 
-  await run(git, ...commandsOf("docs/operations/install.md"), ...commandsOf(PRODUCTION));
+  await run(git, ...commandsOf("docs/operations/install.md"), ...commandsOf(GUIDE).slice(0, -1));
   const activation = `unset PYTHONPATH; PATH='${programs}'; . '${git}/hello/.venv/bin/activate'`;
-  assertEquals(await runScript(`${activation}\n${scriptOf(readPage(PRODUCTION))}`), null);
-  console.log(`git: installed, and has followed ${PRODUCTION}`);
+  assertEquals(await runScript(`${activation}\n${scriptOf(readPage(GUIDE))}`), null);
+  console.log(`git: installed, and has followed ${GUIDE}`);
 
   await run(
     wheels,
