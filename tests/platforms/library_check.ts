@@ -1,4 +1,4 @@
-/** This check runs the ATMs of docs/raft/tutorial.md in Deno, and kills their leader. */
+/** This check runs the ATMs of docs/raft.md in Deno, and kills their leader. */
 
 import { assertEquals } from "@std/assert";
 import { join, toFileUrl } from "@std/path";
@@ -12,7 +12,7 @@ const NAMES = ["a", "b", "c"];
 /** Writes the tutorial's files with other addresses, and returns the program that starts one ATM. */
 function writeProgram(folder: string, addresses: readonly string[]): string {
   const { exports } = JSON.parse(Deno.readTextFileSync(join(ROOT, "deno.json")));
-  const page = Deno.readTextFileSync(join(ROOT, "docs/raft/tutorial.md"))
+  const page = Deno.readTextFileSync(join(ROOT, "docs/raft.md"))
     .replace('"trilog/raft"', `"${toFileUrl(join(ROOT, exports["./raft"]))}"`)
     .replace(/127\.0\.0\.1:710(\d)/g, (_, number) => addresses[number - 1])
     .replace("startNode({", "startNode({ electionTimeoutMs: 3_000,");

@@ -54,10 +54,10 @@ function homePage(): string {
     .replace("<!-- program -->", () => program).replace("<!-- picture -->", () => picture);
 }
 
-/** On the site, the page about the lab can also open it. */
+/** On the site, the section about the lab can also open it. */
 function markdownOf(page: string): string {
   const markdown = readPage(page);
-  return page === "docs/lab.md"
-    ? markdown.replace(/^# .*/, "$&\n\n<p><LabButton /></p>")
+  return page === "docs/course/README.md"
+    ? markdown.replace(/^## The lab$/m, "$&\n\n<p><LabButton /></p>")
     : markdown;
 }

@@ -1,6 +1,6 @@
 // Package raft is the skeleton of your Raft implementation. Fill it in, then run the first scenarios
 // with `trilog grade . --assignment election`. The assignments are described in trilog's
-// docs/course/README.md, and the rules for Go in docs/course/go.md.
+// docs/course/README.md, which also has the rules for Go.
 //
 // Write ordinary Go, with goroutines, mutexes, channels, time and math/rand. The grader simulates
 // the clock and the random numbers, so a seed that fails once fails every time. Simulated time

@@ -1,8 +1,8 @@
 """The skeleton of your Raft implementation.
 
 Fill it in, then run the first scenarios with `trilog grade . --assignment election --unsandboxed`.
-The assignments are described in trilog's docs/course/README.md, and the rules for Python in
-docs/course/python.md.
+The assignments are described in trilog's docs/course/README.md, which also has the rules
+for Python.
 
 Use asyncio, `time.monotonic` and `random` as usual. The grader simulates the clock and the random
 numbers, so a seed that fails once fails every time. Threads and `time.sleep` cannot work.
