@@ -1,4 +1,4 @@
-/** These tests run the recipes of docs/store/locks.md exactly as written, while servers are killed. */
+/** These tests run the recipes of docs/store.md exactly as written, while servers are killed. */
 
 import { assert, assertEquals } from "@std/assert";
 import { join } from "@std/path";
@@ -11,7 +11,7 @@ import {
 } from "../../../tools/harness/harness.ts";
 import { Servers } from "../../../tools/harness/servers.ts";
 
-const page = Deno.readTextFileSync(join(ROOT, "docs/store/locks.md"));
+const page = Deno.readTextFileSync(join(ROOT, "docs/store.md"));
 
 /** Returns the first code block under a heading of the page. */
 function recipe(heading: string): string {
