@@ -1,6 +1,6 @@
 /**
- * These tests compare docs/sqs.md with what a server answers, and docs/sqs-frameworks.md with the
- * programs that `deno task suite sqs` runs.
+ * These tests compare docs/sqs.md with what a server answers, and its examples with the programs
+ * that `deno task suite sqs` runs.
  */
 
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
@@ -31,7 +31,9 @@ function withoutIndents(code: string): string {
 }
 
 Deno.test("sqs: each framework's example consists of lines of the program that is run", () => {
-  const sections = readPage("docs/sqs-frameworks.md").split(/^## /m).slice(1, -1);
+  const frameworks = readPage("docs/sqs.md").split(/^## /m)
+    .find((section) => section.startsWith("Job frameworks"))!;
+  const sections = frameworks.split(/^### /m).slice(1);
   assertEquals(sections.length, 5);
   for (const section of sections) {
     const [, path] = /\[Program\]\(\.\.\/(.+?)\)/.exec(section)!;

@@ -1,6 +1,6 @@
 /**
  * This script runs Amazon's SDKs and the job frameworks that use them against trilog, and writes
- * the table in docs/sqs-frameworks.md. If a program cannot be installed, it is reported and its row
+ * the table in docs/sqs.md. If a program cannot be installed, it is reported and its row
  * is left unchanged. Each program runs with its servers in a network namespace that has only
  * loopback, so that no SDK can reach Amazon or a metadata address.
  *
@@ -19,7 +19,7 @@ import {
 import { SOURCES } from "./install.ts";
 import { type Program, programs } from "./programs.ts";
 
-const PAGE = join(ROOT, "docs/sqs-frameworks.md");
+const PAGE = join(ROOT, "docs/sqs.md");
 /** The flags of `unshare`. The process namespace ends the children of workers too. */
 const ISOLATED = ["-rn", "--pid", "--fork", "--kill-child", "--mount-proc"]
   .concat("sh", "-c", 'ip link set lo up && "$@"; exit $?', "sh");

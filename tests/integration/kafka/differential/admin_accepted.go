@@ -91,13 +91,13 @@ var topicDifferences = []Accepted{{
 var settingDifferences = []Accepted{{
 	API: "CreateTopics, DescribeConfigs", Field: "Topics.Configs.Value, Resources.Configs.Value, Resources.Configs.ConfigSynonyms.Value",
 	When:   "The defaults or effective values of retention, sizes, timestamps and durability differ.",
-	Reason: "trilog reports the value that [takes effect](../kafka/settings.md).",
+	Reason: "trilog reports the value that takes effect.",
 	Applies: ofSettings("retention.ms", "flush.ms", "flush.messages", "log.flush.interval.messages", "unclean.leader.election.enable",
 		"segment.bytes", "log.segment.bytes", "max.message.bytes", "message.max.bytes", "max.decompressed.message.bytes",
 		"message.timestamp.after.max.ms", "log.message.timestamp.after.max.ms"),
 }, {
 	API: "CreateTopics", Field: "Topics.Configs.Value",
-	When: "One server reports `min.insync.replicas` as 1 for a topic that sets it to 2.", Reason: "trilog reports the value that [takes effect](../kafka/settings.md).",
+	When: "One server reports `min.insync.replicas` as 1 for a topic that sets it to 2.", Reason: "trilog reports the value that takes effect.",
 	Applies: func(d Difference) bool { return settingOf(d) == "min.insync.replicas" && d.Is(2, 1) },
 }, {
 	API: "CreateTopics", Field: "Topics.Configs.Value",
@@ -143,7 +143,7 @@ var settingDifferences = []Accepted{{
 var securityDifferences = []Accepted{{
 	API: "CreateACLs, DescribeACLs", Field: "Results.ErrorCode, Resources",
 	When:   "An ACL for a missing user or without an equivalent is refused, and an implied one is not listed.",
-	Reason: "ACLs are [mapped to permissions](details/kafka.md#users-and-acls). Create the user first. `kafka-acls --consumer` works, and so does `--producer` for an existing topic. Any other `CREATE` is refused, because the only permission that includes it also allows deleting topics.", Applies: noted("no equivalent", "implied"),
+	Reason: "ACLs are [mapped to permissions](../kafka.md#logging-in). Create the user first. `kafka-acls --consumer` works, and so does `--producer` for an existing topic. Any other `CREATE` is refused, because the only permission that includes it also allows deleting topics.", Applies: noted("no equivalent", "implied"),
 }, {
 	API: "AlterUserSCRAMCredentials", Field: "Results.ErrorCode",
 	When: "One request may set both mechanisms of a user, and a salt needs 16 bytes.", Reason: "Java and librdkafka generate longer salts. A shorter one that a program supplies is refused.", Applies: noted("both mechanisms", "short salt"),

@@ -13,7 +13,7 @@ func init() {
 		API:    "Fetch, ListOffsets, OffsetForLeaderEpoch",
 		Field:  "Topics.Partitions.LeaderEpoch, Topics.Partitions.RecordBatches.LeaderEpoch",
 		When:   "Leader epochs start at 1 and may skip numbers, also in other responses. A message has the epoch of the leader that serves it.",
-		Reason: "An epoch is a Raft term; see [Leader epochs](details/kafka.md#leader-epochs). Clients only need epochs that never decrease.",
+		Reason: "An epoch is a Raft term, and a fetched message has that of the leader that serves it. Clients only need epochs that never decrease.",
 		Applies: func(d Difference) bool {
 			return d.isExact && d.Values[Kafka] == int32(0) && d.Values[Trilog].(int32) >= 1
 		},

@@ -86,7 +86,7 @@ func init() {
 		Applies: func(d Difference) bool { return d.Note == groupNegativeOffset },
 	}, Accepted{
 		API: "OffsetCommit, OffsetFetch, DeleteGroups", Field: "ErrorCode, Groups.ErrorCode, Topics.Partitions.ErrorCode",
-		When:    "A group id that is [too long](details/kafka.md#the-two-group-protocols) gets error 24.",
+		When:    "A group id above 249 plain characters, or above 183 bytes with other characters, gets error 24.",
 		Reason:  "Groups share their names with trilog's own groups. The consumer fails, and needs another id.",
 		Applies: func(d Difference) bool { return d.Note == groupUnusableName && d.Is(0, 24) },
 	}, Accepted{

@@ -1,6 +1,6 @@
 /**
  * This test moves a topic and a group from a real Kafka. It takes its commands and MirrorMaker's
- * configuration from docs/moving-from-kafka.md. Only `deno task suite kafka` runs it.
+ * configuration from docs/kafka.md. Only `deno task suite kafka` runs it.
  */
 
 import { assert, assertEquals } from "@std/assert";
@@ -20,7 +20,8 @@ import { RawKafkaClient } from "../../../gateways/kafka/client.ts";
 import { startKafka } from "../differential/servers.ts";
 import { findJavaPrograms, START_MS } from "../java.ts";
 
-const PAGE = Deno.readTextFileSync(join(ROOT, "docs/moving-from-kafka.md"));
+const PAGE = Deno.readTextFileSync(join(ROOT, "docs/kafka.md")).split(/^## /m)
+  .find((section) => section.startsWith("Moving from Kafka"))!;
 /** The classes that Kafka's scripts start. Maven provides the libraries without the scripts. */
 const TOOLS = {
   "kafka-configs.sh": "org.apache.kafka.tools.ConfigCommand",

@@ -81,7 +81,7 @@ const rows: Readonly<Record<string, Row>> = {
   ),
   "connect": tested("Connect as shipped, and exactly once; worker killed", "Connect", JAVA, KILLS),
   "mirror": tested(
-    "MirrorMaker 4.3.2: [moving from Kafka](moving-from-kafka.md)",
+    "MirrorMaker 4.3.2: [moving from Kafka](#moving-from-kafka)",
     "MirrorMaker",
     "kafka/programs/moving.ts",
   ),
