@@ -34,14 +34,14 @@ export const BENCHMARKS: Scripts = {
     script: "tools/bench/restart/run.ts",
     needsBinary: true,
     description:
-      "judge restarts after 500,000 workflows (--workflows N) beside the earlier build in " +
-      "FOLDER; writes a table of tools/bench/README.md",
+      "measure restarts after 500,000 workflows (--workflows N), also beside the builds in " +
+      "FOLDER...; writes a table of tools/bench/README.md",
   },
   "backup": {
     script: "tools/bench/backup/run.ts",
     needsBinary: true,
-    description: "measure the CPU time and temporary disk of backups and restores, beside the " +
-      "build in FOLDER, NATS and Redis (three minutes); writes a table of tools/bench/README.md",
+    description: "measure the CPU time and temporary disk of backups and restores, beside " +
+      "NATS and Redis (two minutes); writes a table of tools/bench/README.md",
   },
   "backlog": {
     script: "tools/bench/backlog.ts",
@@ -69,7 +69,8 @@ export const BENCHMARKS: Scripts = {
   "distance": {
     script: "tools/bench/distance/run.ts",
     needsBinary: true,
-    description: "measure the bytes and round trips of both libraries on slow links, beside the " +
+    description:
+      "measure the bytes and round trips of both libraries on slow links, also beside the " +
       "earlier build in FOLDER (two minutes); writes a table of tools/bench/README.md",
   },
   "servers": {
@@ -254,8 +255,7 @@ export const BENCHMARKS: Scripts = {
   "workflows": {
     script: "tools/bench/workflows/run.ts",
     needsBinary: true,
-    description:
-      "judge what a workflow costs beside a queue without a history, BullMQ and the build in FOLDER " +
+    description: "measure what a queue costs on one server and on three, beside BullMQ " +
       "(--rounds N --seconds N); needs root, and writes a table of tools/bench/README.md",
   },
   "clients": {
@@ -273,8 +273,9 @@ export const BENCHMARKS: Scripts = {
   "syncs": {
     script: "tools/bench/syncs.ts",
     needsBinary: true,
-    description: "count the syncs of three servers on a disk like a Mac's, beside the build in " +
-      "another checkout: deno task bench syncs FOLDER (--rounds N)",
+    description:
+      "count the syncs of three servers on a disk like a Mac's, also beside the builds " +
+      "in FOLDER... (--rounds N)",
   },
   "peers": {
     script: "tools/bench/peers/run.ts",
@@ -319,7 +320,7 @@ export const SUITES: Scripts = {
   "sqs": {
     script: "tests/integration/sqs/run.ts",
     description: "run Amazon's SDKs and five job frameworks against SQS's API (--only NAME); " +
-      "installs them in ~/.cache, and writes the table of docs/sqs-frameworks.md",
+      "installs them in ~/.cache, and writes the table of docs/sqs.md",
   },
   "localstack": {
     script: "tests/integration/localstack/run.ts",
@@ -333,7 +334,7 @@ export const SUITES: Scripts = {
   },
   "node-frameworks": {
     script: "tests/integration/docs/node_frameworks.ts",
-    description: "run docs/client-library.md under Next.js and Vite, with edits and a " +
+    description: "run docs/client-library.md under Next.js, Vite and NestJS, with edits and a " +
       "build; installs them with npm",
   },
   "python-hosts": {
@@ -344,7 +345,7 @@ export const SUITES: Scripts = {
   "python-install": {
     script: "tests/integration/python/install.ts",
     description: "install both Python distributions from wheels and from the git URL of this " +
-      "repository, and follow docs/jobs/django.md with them",
+      "repository, and follow docs/jobs/python.md with them",
   },
   "django": {
     script: "tests/integration/python/django.ts",
@@ -384,6 +385,11 @@ export const SUITES: Scripts = {
     needsBinary: true,
     description: "take a shop through fourteen incidents, with an operator who runs only the " +
       "commands that trilog prints (--seed N --batches N --only EVENT,... --verbose)",
+  },
+  readers: {
+    script: "tests/integration/readers/run.ts",
+    description: "prepare twelve tasks for readers of the manual, and check their solutions " +
+      "(install, prepare or check FOLDER); needs root",
   },
   "five-replicas": {
     script: "tests/integration/cluster_life/five_replicas.ts",
