@@ -19,10 +19,10 @@ function outputAt(markdown: string, line: number): string[] {
 }
 
 /**
- * Returns the page with the output that this build prints, so that its later steps still run. That
+ * Returns the page with one difference applied, so that its later steps still run. A new
  * output must not match the release's, or the page would also pass without the difference.
  */
-function withDifference(markdown: string, { line, was, is }: PageDifference): string {
+function withDifference(markdown: string, { line, was, is, isStep }: PageDifference): string {
   const lines = markdown.split("\n");
   const [above, rest] = [lines.slice(0, line - 1), lines.slice(line - 1).join("\n")];
   const at = rest.indexOf(was);
@@ -30,6 +30,7 @@ function withDifference(markdown: string, { line, was, is }: PageDifference): st
     throw new Error(`Cannot change line ${line}: it does not have the text ${was}`);
   }
   const changed = [...above, rest.replace(was, () => is)].join("\n");
+  if (isStep) return changed;
   const pattern = new RegExp(`^${patternOfOutput(outputAt(changed, line))}$`);
   if (pattern.test(`${outputAt(markdown, line).join("\n")}\n`)) {
     throw new Error(`Cannot change line ${line}: the new output also matches the old one`);
@@ -61,7 +62,7 @@ async function runPage(page: string, age: Age): Promise<Outcome> {
   ].join("\n");
   if (!canRun(script)) return { state: "skipped", details: [] };
   const failure = await runScript(script, { libraries: await librariesOf(age) });
-  const notes = differences.map(({ line, reason }) => `expected, line ${line}: ${reason}`);
+  const notes = differences.map(({ line, change }) => `expected, line ${line}: ${change}`);
   if (failure === null) return { state: "passed", details: notes };
   return { state: "failed", details: [...notes, failure] };
 }

@@ -1,7 +1,6 @@
 /**
- * This module lists the steps of the release's manual that print other text with this build. A step
- * may be listed only if what a script relies on still works: commands, flags, exit statuses, JSON,
- * exports, routes and metrics. A difference therefore changes a step's output, and nothing else.
+ * This module lists where the release's manual does not work unchanged with this build. Each
+ * difference must be in the table of changed defaults that opens the upgrade notes.
  */
 
 import { HIGHEST_LEVEL, SERVED_LEVEL } from "../../../lib/base/levels.ts";
@@ -10,28 +9,81 @@ export interface PageDifference {
   readonly page: string;
   /** The line of the release's page on which `was` starts. */
   readonly line: number;
-  /** A part of the output that the page shows. */
+  /** A part of the output that the page shows, or of a step if `isStep` is set. */
   readonly was: string;
-  /** What this build prints instead, in the notation of the manual. */
+  /** What this build prints instead, in the notation of the manual, or what the notes say to do. */
   readonly is: string;
-  readonly reason: string;
+  readonly isStep?: true;
+  /** The start of the table's row. */
+  readonly change: string;
 }
 
-const HIGHER_LEVEL = "This build supports a higher feature level.";
+const LEVELS = "A release serves two feature levels";
+const CLOSED = "A new cluster with a token starts closed";
+
+/** Returns the differences of one page that have the same cause. */
+function steps(page: string, change: string, ...edits: [line: number, was: string, is: string][]) {
+  return edits.map(([line, was, is]): PageDifference => (
+    { page: `docs/${page}.md`, line, was, is, isStep: true, change }
+  ));
+}
+
+function outputs(...edits: Parameters<typeof steps>): PageDifference[] {
+  return steps(...edits).map(({ isStep: _, ...difference }) => difference);
+}
+
+const OPEN = "--token-file token --no-start-closed";
 
 export const PAGE_DIFFERENCES: readonly PageDifference[] = [
-  {
-    page: "docs/operations/install.md",
-    line: 63,
-    was: "levels 1 to 9",
-    is: `levels ${SERVED_LEVEL} to ${HIGHEST_LEVEL}`,
-    reason: HIGHER_LEVEL,
-  },
-  {
-    page: "docs/operations/upgrade.md",
-    line: 62,
-    was: "level 9",
-    is: `level ${HIGHEST_LEVEL}`,
-    reason: HIGHER_LEVEL,
-  },
+  ...outputs("jobs/order", "Every queue has a timeout", [
+    147,
+    "limits: rate 2/1s",
+    "limits: timeout 1h, rate 2/1s\n...",
+  ]),
+  ...steps("jobs/managing", "Deleting only the group of a queue", [
+    314,
+    "group delete",
+    "job delete-queue",
+  ]),
+  ...steps("jobs/failures", "The dashboard counts the jobs", [
+    311,
+    "in_browser incident_repair.ts",
+    '(cd "$REPOSITORY" && deno run -A --no-check tests/integration/docs/incident_repair.ts)',
+  ]),
+  ...steps("operations/backup-and-restore", "Deleting a topic is refused", [
+    320,
+    "delete mail",
+    "delete mail --accept-loss",
+  ]),
+  ...steps("operations/disaster-recovery", CLOSED, [29, "--token-file token", OPEN]),
+  ...steps(
+    "operations/networking",
+    CLOSED,
+    [15, "--token-file token", OPEN],
+    [147, "--join $JOIN", "--join $JOIN --no-start-closed"],
+  ),
+  ...steps("security", CLOSED, [42, "--token-file token", OPEN]),
+  ...steps("operations/salvage", "A clean stop begins", [30, "*.segment", "00000001-*.segment"]),
+  ...outputs("store/nodes", "The revisions of a new", [
+    46,
+    '"revision":1,',
+    '"revision":1799515844658001,',
+  ]),
+  ...outputs("operations/install", LEVELS, [
+    63,
+    "levels 1 to 9",
+    `levels ${SERVED_LEVEL} to ${HIGHEST_LEVEL}`,
+  ]),
+  ...steps(
+    "operations/upgrade",
+    LEVELS,
+    ...[24, 72, 200].map((line) => [line, "level 8", `level ${SERVED_LEVEL}`]),
+  ),
+  ...outputs(
+    "operations/upgrade",
+    LEVELS,
+    ...[62, 132].map((line) => [line, "level 9", `level ${HIGHEST_LEVEL}`]),
+    [109, "level 8; level 9", `level ${SERVED_LEVEL}; level ${HIGHEST_LEVEL}`],
+    [110, "level 8", `level ${SERVED_LEVEL}`],
+  ),
 ];
