@@ -11,7 +11,7 @@ x-server: &server
   pull_policy: never
   restart: unless-stopped
   read_only: true
-  # Each server keeps within this limit. docs/operations/memory.md has a table of sizes.
+  # Each server keeps within this limit. docs/production.md#choose-a-size has a table of sizes.
   mem_limit: 512m
 
 services:

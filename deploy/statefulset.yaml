@@ -95,7 +95,7 @@ spec:
             - --token-file=/etc/trilog/token
           ports:
             - containerPort: 9001
-          # The server keeps within this limit. docs/operations/memory.md has a table of sizes.
+          # The server keeps within this limit. docs/production.md#choose-a-size has a table of sizes.
           resources:
             requests:
               # Without a request, other pods can starve the server. A limit would pause it.

@@ -99,7 +99,7 @@ export const ERROR_SECTIONS: readonly ErrorSection[] = [{
       "The operation needs a higher feature level than the cluster has, or the data or the " +
       "other server comes from a newer release.",
       "Run `trilog cluster level` to see what holds the level back, and " +
-      "[upgrade](../operations/upgrade.md) those servers. Open newer data with the newer " +
+      "[upgrade](../operations/changing-a-cluster.md#upgrade) those servers. Open newer data with the newer " +
       "trilog.",
     ],
     request_expired: [
@@ -375,7 +375,7 @@ export const ERROR_SECTIONS: readonly ErrorSection[] = [{
       "The lock could not be renewed in time, or its key was deleted, so it may have another " +
       "holder. `trilog lock` exits with 76 instead.",
       "Stop the protected work at once, and take the lock again. See " +
-      "[Locks](../store/locks.md).",
+      "[Locks](../store.md#locks).",
     ],
   },
 }, {
@@ -385,7 +385,7 @@ export const ERROR_SECTIONS: readonly ErrorSection[] = [{
       "A server has no space for the write on its disk, unless the message names its memory or " +
       "a file. Reading continues, and writing resumes when there is space.",
       "Free disk space, or run `trilog explain` to see what has filled the disk. " +
-      "For memory, see [Memory](../operations/memory.md).",
+      "For memory, see [Memory](../production.md#choose-a-size).",
     ],
     storage_full: [
       "The key-value store, the bank, the job ids of a partition or the schedules have reached " +
@@ -396,13 +396,13 @@ export const ERROR_SECTIONS: readonly ErrorSection[] = [{
       "The operating system reported an error for a read, a write or a sync, so it is unknown " +
       "what the file holds.",
       "Check the permissions of the file that the message names, and the system's log. " +
-      "[Replace the disk](../operations/replace-a-disk.md) if it is failing.",
+      "[Replace the disk](../operations/recovery.md#replace-a-disk) if it is failing.",
     ],
     corrupt: [
       "A data file or a backup fails its checksum or is incomplete. The message names the file.",
       "Run `trilog verify` on the data directory. A cluster repairs or rebuilds a damaged " +
       "replica from the others. For a single server, [salvage the " +
-      "partition](../operations/salvage.md) or [restore a " +
+      "partition](../operations/recovery.md#salvage-a-corrupt-partition) or [restore a " +
       "backup](../operations/backup-and-restore.md), and for a damaged backup, use another one.",
     ],
   },
@@ -452,14 +452,14 @@ export const ERROR_SECTIONS: readonly ErrorSection[] = [{
       "The data directory is older than what the other servers have already seen from this " +
       "server. It was probably restored from a copy or a disk snapshot.",
       "Start the server with an empty data directory, as when you [replace a " +
-      "disk](../operations/replace-a-disk.md). Never restore old copies of data directories.",
+      "disk](../operations/recovery.md#replace-a-disk). Never restore old copies of data directories.",
     ],
     diverged: [
       "The state of a replica differs from that of the others, although all have applied the " +
       "same log. The cause is faulty hardware or a bug. In `trilog/raft`, it is usually an " +
       "`apply` that is not deterministic, or a release that has changed its rules without a " +
       "new `version`.",
-      "In `trilog/raft`, [correct the machine](../raft/rules.md#releases) and start the node " +
+      "In `trilog/raft`, [correct the machine](../raft.md#releases) and start the node " +
       "again. Otherwise run `trilog explain` and keep the replica's files. Compare them with " +
       "`trilog inspect --diff`, test the machine's memory, and report the bug.",
     ],
@@ -493,7 +493,7 @@ export const ERROR_SECTIONS: readonly ErrorSection[] = [{
   },
 }, {
   title: "The Raft library",
-  introduction: "These codes come from [`startNode`](../raft/rules.md).",
+  introduction: "These codes come from [`startNode`](../raft.md).",
   isLocal: true,
   errors: {
     apply_failed: [
@@ -503,7 +503,7 @@ export const ERROR_SECTIONS: readonly ErrorSection[] = [{
     machine_failed: [
       "The machine breaks its interface, or a method other than `apply` has thrown.",
       "Correct the method that the message names, and start the node again. The log is intact. " +
-      "A member [keeps running](../raft/snapshots.md#when-a-snapshot-fails) if only a snapshot " +
+      "A member [keeps running](../raft.md#snapshots) if only a snapshot " +
       "has failed.",
     ],
     replay_differs: [

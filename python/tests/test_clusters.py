@@ -132,7 +132,7 @@ def test_the_commands_that_a_refused_worker_prints_are_all_that_it_needs(tmp_pat
         settings = {"history": True, "dead_letters": f"{name}.dead"}
         variables = {**server.add_user("shop"), "SETTINGS": json.dumps(settings)}
         first = command("sample_app:blocking", **variables)
-        first.await_output("step-details.md#permissions")
+        first.await_output("steps.md#permissions")
         commands = commands_of(first)
         topics = [line for line in commands if line.startswith("trilog topic create")]
         assert [line.split()[-1].removeprefix(name) for line in topics] == [

@@ -27,13 +27,18 @@ Deno.test("the path leads to production in at most six pages", () => {
   assertLessOrEqual(pages.length, MAX_PAGES);
 });
 
-Deno.test("each page of the path shows as many programs in Python as in TypeScript", () => {
+Deno.test("each page of the path shows the counterpart in Python beside each program in TypeScript", () => {
   for (const page of pages) {
-    const count = (language: string) =>
-      partsOf(readPage(page)).filter((part) => part.kind === "block" && part.language === language)
-        .length;
-    assertEquals(count("python"), count("ts"), page);
-    assert(page === FIRST_PAGE || count("ts") > 0, `${page} shows no program`);
+    const text = readPage(page);
+    // The counterpart may be a flag of Python's worker command instead of a program.
+    const unpaired = text.replaceAll(
+      /<!-- tab: TypeScript -->(?:(?!tabs: end).)*?<!-- tab: Python -->/gs,
+      "",
+    );
+    assert(!unpaired.includes("```ts"), page);
+    const languages = partsOf(text).map((part) => part.kind === "block" && part.language);
+    const hasBoth = languages.includes("ts") && languages.includes("python");
+    assert(page === FIRST_PAGE || hasBoth, `${page} shows no program in both languages`);
   }
 });
 

@@ -42,7 +42,7 @@ export function commandsPage(commands: readonly Command[]): string {
   return md.page("Commands", "cmd/", [
     md.paragraph(
       "These pages describe every command of `trilog`. `trilog COMMAND --help` prints the same",
-      "text in a terminal. [Concepts](../concepts.md) defines terms such as topic, partition,",
+      "text in a terminal. [Concepts](../glossary.md) defines terms such as topic, partition,",
       "broker and manager. The examples show the syntax: a test parses each of them, but they are",
       "not run, because most need servers or files of your own.",
     ),

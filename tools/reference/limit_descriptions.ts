@@ -174,7 +174,7 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
       `${count(MAX_REQUESTS)} (${size(limits.partitionRequestsBytes)})`,
       `Ids are forgotten after only ${time(limits.minRequestMemoryMs)}. If the table is ` +
       "still full, new requests get status 503 with `Retry-After`. Each " +
-      "[job with an id](details/adding-jobs.md#very-many-ids) counts as one request.",
+      "[job with an id](../jobs/enqueue.md#job-ids-and-deduplication) counts as one request.",
     ],
   ],
 }, {
@@ -687,7 +687,7 @@ export const LIMIT_SECTIONS: readonly LimitSection[] = [{
       `${count(limits.waitingAppends)} for ${time(limits.appendWaitMs)}, with ` +
       `${size(limits.waitingAppendBytes)} in trilog's protocol or ` +
       `${size(limits.waitingBodyBytes)} over HTTP`,
-      "They are [refused](../operations/monitoring.md#overload) with `overloaded`. Kafka's are only delayed.",
+      "They are [refused](../operations/troubleshooting.md#overload) with `overloaded`. Kafka's are only delayed.",
     ],
     [
       "Sustained delay of a server's event loop",

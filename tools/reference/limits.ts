@@ -23,8 +23,8 @@ export function limitsPage(names: readonly string[] = Object.keys(limits)): stri
       "This page lists the limits that you can reach, and what happens beyond each. A value is a",
       "maximum unless its row says otherwise, and it is fixed unless its row names a flag.",
       "A server with little [memory](#memory) reaches some of them sooner.",
-      "[Concepts](../concepts.md) defines the terms. For how fast",
-      "trilog is, see the [figures](../figures.md).",
+      "[Concepts](../glossary.md) defines the terms. For how fast",
+      "trilog is, see the [figures](../comparison.md#performance).",
     ),
     md.contents([...LIMIT_SECTIONS.map(({ title }) => title), "Memory"]),
     ...LIMIT_SECTIONS.flatMap(({ title, introduction, rows }) => [
@@ -46,7 +46,7 @@ function memorySection(): string[] {
   return [
     "## Memory",
     md.paragraph(
-      "A server divides its [memory budget](../operations/memory.md) into these shares. Where a",
+      "A server divides its [memory budget](../production.md#choose-a-size) into these shares. Where a",
       "share is smaller than the limits above, it applies instead.",
     ),
     md.table(["share", "holds", ...budgets.map(({ bytes }) => `of ${formatSize(bytes)}`)], rows),

@@ -112,7 +112,7 @@ export function metricsPage(): string {
     ),
     md.paragraph(
       "[Monitoring](../operations/monitoring.md) says what to watch, and",
-      "[Concepts](../concepts.md) defines the terms.",
+      "[Concepts](../glossary.md) defines the terms.",
     ),
     md.contents([
       "Scrape with Prometheus",

@@ -7,7 +7,7 @@ import { argumentWord } from "../../base/text/shell_words.ts";
 import { type ConfigureRequest, topicsOfHistory } from "../../protocol/mod.ts";
 import { historyRetentionFlags } from "../jobs/group_configuration.ts";
 
-const STEP_PERMISSIONS_PAGE = "docs/jobs/step-details.md#permissions";
+const STEP_PERMISSIONS_PAGE = "docs/jobs/steps.md#permissions";
 
 export function workerNeeds(
   topic: string,

@@ -30,7 +30,7 @@ export class RefusedVersionLog {
       supported: name === undefined ? "none" : apis[name].versions.join(" to "),
       from: host,
       clientId: visible(clientId ?? ""),
-      advice: "see docs/kafka.md#supported-requests-and-tools",
+      advice: "see docs/reference/kafka.md#requests-and-tools",
     });
   }
 }

@@ -186,7 +186,7 @@ function explainClosedCluster({ status, ageMs }: Evidence): Finding[] {
     ageMs,
     advice: closedTopicsText(status) === null
       ? "If this is a first installation, run `trilog cluster open`. If it replaces a lost " +
-        "cluster, restore the latest backup (see docs/operations/disaster-recovery.md#restore)"
+        "cluster, restore the latest backup (see docs/operations/backup-and-restore.md#restore)"
       : "A restore has begun, and opens the cluster when it ends. If it was interrupted, run the " +
         "same command again",
     command: clientCommand(status, "cluster restore FILE"),

@@ -7,7 +7,7 @@ from ._definition import Definition
 from ._options import Fields
 from ._shell_words import argument_word
 
-_STEP_PERMISSIONS_PAGE = "docs/jobs/step-details.md#permissions"
+_STEP_PERMISSIONS_PAGE = "docs/jobs/steps.md#permissions"
 
 
 def worker_needs(queue: Definition) -> str:

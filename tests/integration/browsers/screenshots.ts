@@ -51,9 +51,12 @@ async function shrink(path: string): Promise<void> {
 
 const isWanted = (name: string) => Deno.args.length === 0 || Deno.args.includes(name);
 
-/** Saves an open page in both themes as `dashboard-NAME-THEME.png`. */
+/** The manual only links to the other pictures, so they need no dark theme. */
+const EMBEDDED = ["overview", "jobs", "timeline", "completed"];
+
+/** Saves an open page as `dashboard-NAME-THEME.png`. */
 async function save(page: Page, name: string): Promise<void> {
-  for (const colorScheme of THEMES) {
+  for (const colorScheme of EMBEDDED.includes(name) ? THEMES : THEMES.slice(0, 1)) {
     await page.emulateMedia({ colorScheme });
     await page.waitForSelector("main.lost", { state: "detached" });
     const path = join(IMAGES, `dashboard-${name}-${colorScheme}.png`);

@@ -233,7 +233,7 @@ if (import.meta.main) {
       console.log(`${page}: skipped`);
       continue;
     }
-    const failure = await runScript(script, { patienceSeconds: 15, timeoutMs: 90_000 });
+    const failure = await runScript(script, { patienceSeconds: 15 });
     const seconds = Math.round((performance.now() - startMs) / 1_000);
     console.log(`${page}: ${failure ?? `ok in ${seconds} s`}`);
     if (failure !== null) Deno.exitCode = 1;

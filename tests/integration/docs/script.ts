@@ -25,7 +25,7 @@ interface Command {
   readonly text: string;
   readonly output: string[];
   /** A comment that the reader does not see. */
-  readonly hiddenComment?: string;
+  readonly hiddenComment?: string | undefined;
 }
 
 function quoted(text: string): string {

@@ -22,11 +22,10 @@ export const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
     "jobs/retries.html#a-job-may-run-twice",
   ],
   "Can I use it with Django?": [
-    "jobs/django.html",
-    "jobs/python-production.html",
+    "jobs/python.html",
   ],
   "The disk is full, what do I do?": [
     "operations/troubleshooting.html#a-disk-is-full",
   ],
-  "How do I run it in Docker?": ["operations/containers.html"],
+  "How do I run it in Docker?": ["repository/deploy/index.html"],
 };

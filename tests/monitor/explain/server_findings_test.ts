@@ -86,6 +86,6 @@ Deno.test("the brokers that a server runs on further cores belong to its finding
 Deno.test("a dead server's advice names the way to replace it, also if its machine is silent", () => {
   for (const failure of [REFUSED, "no answer in time"]) {
     const [{ advice }] = explainCluster(failedServer({ failure, isDead: true }));
-    assertStringIncludes(advice!, "replace-a-disk.md#replace-a-server");
+    assertStringIncludes(advice!, "recovery.md#replace-a-server");
   }
 });

@@ -176,11 +176,11 @@ const UNPROVEN_REFUSALS: { readonly [Code in ErrorCode]?: string } = {
   unauthorized: "it requires a different token, user or password",
   too_many_attempts: "too many wrong passwords came from this address; wait a few seconds",
   unsupported_version: "it runs a release that this one cannot talk to " +
-    "(see docs/operations/upgrade.md)",
+    "(see docs/operations/changing-a-cluster.md#upgrade)",
   wrong_cluster: "it belongs to another cluster",
   unavailable: "it has not received its cluster's users yet, or the handshake took too long. " +
     "A cluster that has lost all its data has no users until it is restored " +
-    "(see docs/operations/disaster-recovery.md#restore)",
+    "(see docs/operations/backup-and-restore.md#restore)",
   overloaded: "it has reached its connection limit",
   shutting_down: "it is shutting down",
 };

@@ -18,7 +18,7 @@ export function explainClusterConflicts({ contacts }: Evidence): Finding[] {
       fact: `${id} reported this in its metrics, and its log names the other cluster`,
       ageMs,
       advice: "Stop the cluster that you no longer need " +
-        "(see docs/operations/replace-a-disk.md#a-second-cluster)",
+        "(see docs/operations/recovery.md#a-second-cluster)",
       command: null,
     }]
   );

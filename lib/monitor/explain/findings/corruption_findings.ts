@@ -56,7 +56,7 @@ function explainCorruptLogs({ contacts, status }: Evidence): Finding[] {
         fact: `the background scan of ${id} found them, and its log names the file`,
         ageMs,
         advice: "Check the disk. A partition " +
-          "stops when these entries are read, and must then be salvaged (see docs/operations/salvage.md)",
+          "stops when these entries are read, and must then be salvaged (see docs/operations/recovery.md#salvage-a-corrupt-partition)",
         command: null,
       };
     })

@@ -15,7 +15,7 @@ import { argumentWord } from "../../../base/text/shell_words.ts";
 type Remedy = Pick<Finding, "advice" | "command">;
 
 const GROWTH_ADVICE =
-  "More servers would share the partitions (see docs/operations/grow.md#add-a-server). ";
+  "More servers would share the partitions (see docs/operations/changing-a-cluster.md#add-a-server). ";
 
 const REFUSALS: Readonly<Record<Writer, string>> = {
   streams: "is full apart from its reserved space (--disk-margin), so the server refuses " +

@@ -288,7 +288,7 @@ function lostJobs(
     return {
       ...codeAndLevel("jobs_lost"),
       text: `${loss}, probably in an unclean recovery`,
-      advice: "Add the jobs again (see docs/operations/salvage.md#what-your-application-sees)",
+      advice: "Add the jobs again (see docs/operations/recovery.md#after-a-recovery)",
       command: null,
     };
   }

@@ -13,7 +13,7 @@ import { hasLostData } from "./identities.ts";
 import { hasEnded } from "./outage.ts";
 import { certificateAdvice } from "./tls_findings.ts";
 
-const RECOVERY_PAGE = "docs/operations/lost-majority.md";
+const RECOVERY_PAGE = "docs/operations/recovery.md#recover-a-lost-majority";
 
 /** Why the managers have no majority, and what to do about it. */
 interface Cause extends Pick<Finding, "advice" | "command"> {

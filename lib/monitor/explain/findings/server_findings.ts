@@ -14,7 +14,7 @@ import { hasLostData } from "./identities.ts";
 import { hasEnded } from "./outage.ts";
 import { bySeverity } from "../../../consensus/diagnosis/finding.ts";
 
-export const SEE_REPLACEMENT = "(see docs/operations/replace-a-disk.md#replace-a-server)";
+export const SEE_REPLACEMENT = "(see docs/operations/recovery.md#replace-a-server)";
 
 /** The findings about managers and brokers. Each has the name of its manager or broker as subject. */
 export interface PartFindings {

@@ -338,7 +338,7 @@ Deno.test("a refused worker lists every topic and permission that it needs, and 
       `trilog topic create ${retention} shop.history`,
       `trilog topic create ${retention} shop.history.logs`,
     ]);
-    assert(message.endsWith("(see docs/jobs/step-details.md#permissions)"), message);
+    assert(message.endsWith("(see docs/jobs/steps.md#permissions)"), message);
     const grants = commands.slice(topics.length).map((line) => line.split("grant USER ")[1]);
     const worker = start(await cluster.addUser("second", ...grants));
     const job = await cluster.root.client.workflow("shop", options).add(1);

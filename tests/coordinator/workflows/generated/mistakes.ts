@@ -1,4 +1,4 @@
-/** This module finds in a program the mistakes that docs/jobs/step-details.md lists. */
+/** This module finds in a program the mistakes that docs/jobs/steps.md lists. */
 
 import { flattened, isParallel, isRace, type Part, partsOf } from "./programs.ts";
 

@@ -71,7 +71,7 @@ var clusterDifferences = []Accepted{{
 
 var topicDifferences = []Accepted{{
 	API: "CreateTopics, Metadata", Field: "Topics, Topics.ErrorCode",
-	When: "Kafka's internal topics do not exist and cannot be created (17).", Reason: "trilog stores that state elsewhere. [Monitors that read them](../kafka.md#monitoring-lag) do not work.", Applies: noted("internal topic"),
+	When: "Kafka's internal topics do not exist and cannot be created (17).", Reason: "trilog stores that state elsewhere. [Monitors that read them](../kafka.md#differences-from-kafka) do not work.", Applies: noted("internal topic"),
 }, {
 	API: "Metadata", Field: "Topics, Topics.ErrorCode",
 	When: "An automatically created topic is in the first response.", Reason: "This saves the client a retry.", Applies: noted("automatic creation"),

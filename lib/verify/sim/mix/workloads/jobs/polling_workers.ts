@@ -1,7 +1,7 @@
 /**
  * This module runs the workers that use HTTP or Kafka's share groups. Each takes a batch, runs its
  * jobs one after another, and renews their leases until it has reported their outcomes. The HTTP
- * worker follows docs/jobs/rest.md, and the share consumer follows KIP-932 and KIP-1222.
+ * worker follows docs/http-api.md, and the share consumer follows KIP-932 and KIP-1222.
  */
 
 import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";

@@ -1,4 +1,4 @@
-/** This module holds a lock over HTTP, as the section "Locks" of docs/store/http.md describes. */
+/** This module holds a lock over HTTP, as the section "Locks" of docs/http-api.md#the-key-value-store describes. */
 
 import { ignoreBecause } from "../../../../../base/async/ignored_failures.ts";
 import type { TrilogError } from "../../../../../base/errors.ts";

@@ -1,4 +1,4 @@
-/** This module reaches the store through the library, or over HTTP as docs/store/http.md describes. */
+/** This module reaches the store through the library, or over HTTP as docs/http-api.md#the-key-value-store describes. */
 
 import { isErrorCode, toTrilogError, TrilogError } from "../../../../../base/errors.ts";
 import { streamOf } from "../../../deployment/http.ts";
