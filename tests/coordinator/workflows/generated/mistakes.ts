@@ -1,4 +1,4 @@
-/** This module finds in a program the mistakes that docs/jobs/steps.md lists. */
+/** This module finds in a program the mistakes that docs/jobs/steps.md and the known limits list. */
 
 import { flattened, isParallel, isRace, type Part, partsOf } from "./programs.ts";
 
