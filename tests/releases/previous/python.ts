@@ -16,6 +16,8 @@ import { type Age, librariesOf } from "./release.ts";
 
 /** These files mostly wait for leases and timeouts, so they run beside the others. */
 const WAITING_FILES = ["test_applications.py", "test_command.py", "test_pool.py"];
+/** These files cannot be loaded with the new library, because they import its private names. */
+const PRIVATE_FILES = ["test_silence.py", "test_terms.py"];
 const TIMEOUT_MS = 3_600_000;
 const TEST_CASE =
   /<testcase classname="(?:[^"]*\.)?([^"]*)" name="([^"]*)"[^>]*?(?:\/>|>([^]*?)<\/testcase>)/g;
@@ -83,9 +85,10 @@ async function runSession(files: readonly string[], age: Age): Promise<Outcome> 
 }
 
 export const python = {
-  async files(): Promise<string[]> {
+  async files(age: Age): Promise<string[]> {
     const entries = [...Deno.readDirSync(join(await sourcesOf(PREVIOUS_COMMIT), "python/tests"))];
-    return entries.map(({ name }) => name).filter((name) => /^test_\w+\.py$/.test(name)).sort();
+    return entries.map(({ name }) => name).filter((name) => /^test_\w+\.py$/.test(name))
+      .filter((name) => age === "old" || !PRIVATE_FILES.includes(name)).sort();
   },
 
   checks(files: readonly string[], age: Age): Check[] {

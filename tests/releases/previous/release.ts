@@ -20,13 +20,14 @@ export async function importReleased(path: string) {
 }
 
 export async function librariesOf(age: Age): Promise<Libraries> {
-  if (age === "new") return CURRENT_LIBRARIES;
   const repository = await sourcesOf(PREVIOUS_COMMIT);
   const python = (needsFrameworks: boolean) => {
     const kind = needsFrameworks ? "frameworks" : "dev";
     const requirements = Deno.readTextFileSync(join(repository, `python/requirements-${kind}.txt`));
     return environmentWith(`trilog-${PREVIOUS_COMMIT}-${kind}`, requirements);
   };
+  // A user who upgrades trilog's library keeps the other packages, such as Django.
+  if (age === "new") return { ...CURRENT_LIBRARIES, python };
   return {
     repository,
     python,
