@@ -62,7 +62,7 @@ export function reasonOf(
   const maxBalance = formatCents(limits.balanceCents);
   const reasons: Partial<Record<ErrorCode, string>> = {
     insufficient_funds: `${account} has ${balance}`,
-    no_such_account: `there is no account ${account}`,
+    no_such_account: `there is no account ${account}. A deposit opens an account`,
     balance_limit: `${account} has ${balance}, and a balance cannot exceed ${maxBalance}`,
     storage_full: "the bank's state is full, so it accepts no new accounts or transactions",
     same_account: `both are ${account}`,
