@@ -410,6 +410,13 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     breaks: "A server that wakes up executes the changes whose callers have gone.",
   },
   {
+    name: "stopping-broker-coordinates-again",
+    file: "lib/coordinator/service/leaderships.ts",
+    find: "this.isStopped = true;",
+    put: "",
+    breaks: "A broker that stops starts a second coordinator, which can deliver a job again.",
+  },
+  {
     name: "delayed-copy-undoes-reversal",
     file: "lib/coordinator/outcomes/outcome_table.ts",
     find: "return this.outcomes.get(key);",

@@ -1,6 +1,7 @@
 /** This module starts and stops the coordinators of a coordinator partition for each term as its leader. */
 
 import { type Clock, withWallTime } from "../../base/time/clock.ts";
+import { TrilogError } from "../../base/errors.ts";
 import type { Logger } from "../../base/logging/logger.ts";
 import { compactionOf } from "../../protocol/topics/compaction.ts";
 import { backdatedCommands } from "../../consensus/multiraft/time/backdated_entries.ts";
@@ -86,6 +87,7 @@ export class Leaderships {
   readonly passing = new Map<CoordinatorPartition, Promise<unknown>>();
   private readonly scanBudget: ScanBudget;
   private readonly tableLimits: TableLimits;
+  private isStopped = false;
 
   constructor(private readonly options: CoordinatorServiceOptions) {
     this.scanBudget = new ScanBudget(options.clock, options.scannedPagesBytes);
@@ -101,10 +103,13 @@ export class Leaderships {
     const { replica } = coordinatorPartition;
     const existing = this.all.get(coordinatorPartition);
     if (existing?.term === replica.raft.term) return existing;
-    // A broker that is stopping may start coordinators again, and they must inherit the counters.
-    if (this.passing.has(coordinatorPartition)) await this.passing.get(coordinatorPartition);
     await replica.readBarrier();
     coordinatorPartition.requireLeader("ask");
+    // The barrier covers only earlier terms. In its own term, a second coordinator would miss the
+    // entry that the first has proposed, and could deliver the same job again.
+    if (this.isStopped) {
+      throw new TrilogError("not_leader", "Cannot ask the coordinator: its broker is stopping");
+    }
     const { term } = replica.raft;
     const current = this.all.get(coordinatorPartition);
     if (current?.term === term) return current;
@@ -255,6 +260,11 @@ export class Leaderships {
       coordinator.stop();
     });
     return coordinator;
+  }
+
+  stop(): void {
+    this.isStopped = true;
+    for (const coordinatorPartition of this.all.keys()) this.stopCoordinators(coordinatorPartition);
   }
 
   stopCoordinators(coordinatorPartition: CoordinatorPartition): void {
