@@ -22,6 +22,9 @@ export const command = defineCommand({
     "their ports. Each partition is served by one process. If you restart the server with\n" +
     "fewer cores, it moves the data of the surplus processes to the others.\n" +
     "\n" +
+    "SIGTERM or Ctrl-C stops the server cleanly. The file manager/lock in its directory\n" +
+    "holds its process id.\n" +
+    "\n" +
     "The server raises its limit of open files to the hard limit, which must be at least\n" +
     "128. A limit of 4,096 suits about 900 partitions, and 16,384 about 9,000.\n" +
     "\n" +

@@ -299,7 +299,10 @@ export interface JobWorker {
   readonly worker: string;
   /** The name of the application. */
   readonly client: string;
-  /** The address from which the worker has connected. */
+  /**
+   * The address from which the worker has connected. For a worker that uses HTTP, as Python's does,
+   * it is that of the server which passes its requests on, and `client` names the worker's host.
+   */
   readonly host: string;
   /** The number of jobs that the worker holds. */
   readonly jobs: number;
