@@ -1,7 +1,5 @@
 /** This module runs the pages of the release's manual, each with its expected differences. */
 
-import { existsSync } from "@std/fs";
-import { join } from "@std/path";
 import { patternOfOutput } from "../../integration/docs/expected_output.ts";
 import { partsOf } from "../../../tools/harness/manual_page.ts";
 import { canRun, runScript, usesLibraries } from "../../integration/docs/run.ts";
@@ -38,18 +36,16 @@ function withDifference(markdown: string, { line, was, is, isStep }: PageDiffere
   return changed;
 }
 
-/** The scripts that drive a browser belong to the manual too. Up to 0.9.0 they had another folder. */
+/** The scripts that drive a browser belong to the manual too, unless a step names another checkout. */
 async function browserFunction(): Promise<string> {
   const sources = await sourcesOf(PREVIOUS_COMMIT);
-  const folder = ["tests/integration/docs", "tests/clients/docs"]
-    .find((path) => existsSync(join(sources, path)));
-  return `in_browser() { (cd '${sources}' && deno run -A --no-check "${folder}/$1"); }`;
+  return `in_browser() { (cd "\${2:-${sources}}" && deno run -A --no-check "tests/integration/docs/$1"); }`;
 }
 
 async function runPage(page: string, age: Age): Promise<Outcome> {
   const { readPage } = await importReleased("tools/harness/manual_page.ts");
   const differences = PAGE_DIFFERENCES
-    .filter((one) => one.page === page)
+    .filter((one) => one.page === page && (one.library ?? age) === age)
     .toSorted((one, other) => one.line - other.line);
   // A change can move the lines below it, so the last one comes first.
   const steps = scriptOf(differences.reduceRight(withDifference, readPage(page)));

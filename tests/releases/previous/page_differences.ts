@@ -4,6 +4,8 @@
  */
 
 import { HIGHEST_LEVEL, SERVED_LEVEL } from "../../../lib/base/levels.ts";
+import { ROOT } from "../../../tools/harness/manual_page.ts";
+import type { Age } from "./release.ts";
 
 export interface PageDifference {
   readonly page: string;
@@ -14,11 +16,14 @@ export interface PageDifference {
   /** What this build prints instead, in the notation of the manual, or what the notes say to do. */
   readonly is: string;
   readonly isStep?: true;
+  /** The libraries with which it occurs. By default it occurs with both. */
+  readonly library?: Age;
   /** The start of the table's row. */
   readonly change: string;
 }
 
 const LEVELS = "A release serves two feature levels";
+const HISTORY = "Every queue keeps a history";
 const CLOSED = "A new cluster with a token starts closed";
 
 /** Returns the differences of one page that have the same cause. */
@@ -45,16 +50,31 @@ export const PAGE_DIFFERENCES: readonly PageDifference[] = [
     "group delete",
     "job delete-queue",
   ]),
+  {
+    page: "docs/jobs/failures.md",
+    line: 289,
+    was: "trilog: The worker of queue orders has reset an omitted setting: lease 5s\n```\n",
+    is: "```\n\n<!-- run: eventually 'trilog group describe orders | grep -i \"lease 30s\"' -->\n",
+    isStep: true,
+    library: "new",
+    change: "An operator's change of a setting",
+  },
   ...steps("jobs/failures", "The dashboard counts the jobs", [
     311,
     "in_browser incident_repair.ts",
-    '(cd "$REPOSITORY" && deno run -A --no-check tests/integration/docs/incident_repair.ts)',
+    `in_browser incident_repair.ts '${ROOT}'`,
   ]),
   ...steps("operations/backup-and-restore", "Deleting a topic is refused", [
     320,
     "delete mail",
     "delete mail --accept-loss",
   ]),
+  ...outputs("operations/backup-and-restore", HISTORY, [326, "1 topic", "3 topics"]),
+  ...outputs(
+    "operations/disaster-recovery",
+    HISTORY,
+    ...[91, 162, 171, 316].map((line) => [line, "2 topics", "4 topics"]),
+  ),
   ...steps("operations/disaster-recovery", CLOSED, [29, "--token-file token", OPEN]),
   ...steps(
     "operations/networking",
@@ -63,7 +83,16 @@ export const PAGE_DIFFERENCES: readonly PageDifference[] = [
     [147, "--join $JOIN", "--join $JOIN --no-start-closed"],
   ),
   ...steps("security", CLOSED, [42, "--token-file token", OPEN]),
-  ...steps("operations/salvage", "A clean stop begins", [30, "*.segment", "00000001-*.segment"]),
+  ...steps("operations/salvage", "A clean stop begins", [31, "*.segment", "00000001-*.segment"], [
+    32,
+    '--data s1"',
+    '--data s1"; eventually trilog topic list; timeout 5 trilog consume orders || true',
+  ]),
+  ...outputs("operations/salvage", "A clean stop begins", [
+    54,
+    "all offsets from 1,... on",
+    "offsets 1,000 to 1,...",
+  ], [72, "001,...,", "002,000,"]),
   ...outputs("store/nodes", "The revisions of a new", [
     46,
     '"revision":1,',
