@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import dataclasses
+import pickle
 
 import pytest
 from releases import reaches
@@ -85,7 +86,9 @@ def run_parent(form, look, go_on):
 @pytest.mark.parametrize("how", CONTINUATIONS)
 def test_a_parent_that_has_not_looked_cannot_go_on(form, how):
     def look_away(outcomes):
-        return outcomes[0].state, outcomes[1].result, outcomes[1].address, repr(outcomes)
+        good, bad = outcomes
+        assert pickle.loads(pickle.dumps(bad)) == trilog.ChildOutcome(**vars(bad))
+        return good.state, good.result, bad.address, repr(outcomes)
 
     run = run_parent(form, look_away, CONTINUATIONS[how])
     assert (run.state, run.steps, run.messages, run.restarts) == ("dead", {}, [], [])
@@ -94,11 +97,31 @@ def test_a_parent_that_has_not_looked_cannot_go_on(form, how):
     assert error.args[0].endswith(" is dead (no such address)")
 
 
+@pytest.mark.parametrize("is_hidden", [False, True])
+def test_the_result_of_an_unchecked_failed_child_raises_at_once(form, is_hidden):
+    seen = []
+
+    def callback(outcomes):
+        try:
+            seen.append([one.result for one in outcomes])
+        except trilog.ChildError:
+            if is_hidden:
+                raise ValueError(outcomes[1].state) from None
+            raise
+
+    run = run_parent(form, callback, CONTINUATIONS["step"])
+    [error] = run.errors
+    assert (run.state, seen, type(error)) == ("dead", [], trilog.ChildError)
+    assert error.args[0].endswith(" is dead (no such address)")
+
+
 @pytest.mark.parametrize(
     "look",
     [
         lambda outcomes: all(one.state == "done" for one in outcomes),
         lambda outcomes: outcomes[1].error,
+        lambda outcomes: [(one.state, one.result) for one in outcomes],
+        lambda outcomes: set(outcomes),
         lambda outcomes: dataclasses.asdict(outcomes[1]),
         lambda outcomes: outcomes[0] == outcomes[1],
     ],

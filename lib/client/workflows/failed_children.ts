@@ -19,23 +19,31 @@ export function childErrorOf(wait: string, outcomes: readonly ChildOutcome[]): C
   if (rest > 0) named.push(`${groupedNumber(rest)} more are not done`);
   return new ChildError(
     `Cannot continue after the children of ${visible(wait)}: the handler has not checked their ` +
-      "outcomes. Read the state of each outcome before the next step, wait, message or return, " +
-      `and then retry this job. ${named.join("; ")}`,
+      "outcomes. Read the state of each outcome before its result, and before the next step, " +
+      `wait, message or return. Then retry this job. ${named.join("; ")}`,
   );
 }
 
-/** Returns an outcome that reports each read of its failure. Printing it is no read. */
-export function watchedOutcome(outcome: ChildOutcome, onRead: () => void): ChildOutcome {
+/**
+ * Returns an outcome that reports each read of its failure, and of its result. Printing it is no
+ * read. A copy or a serialization reads `state` before `result`, because the keys have that order.
+ */
+export function watchedOutcome(
+  outcome: ChildOutcome,
+  onCheck: () => void,
+  onResult: () => void,
+): ChildOutcome {
   if (outcome.state === "done") return outcome;
-  const watched = (name: "state" | "error"): PropertyDescriptor => ({
+  const watched = (name: keyof ChildOutcome, onRead: () => void): PropertyDescriptor => ({
     get() {
       onRead();
       return outcome[name];
     },
   });
   return Object.defineProperties({ ...outcome }, {
-    state: watched("state"),
-    error: watched("error"),
+    state: watched("state", onCheck),
+    result: watched("result", onResult),
+    error: watched("error", onCheck),
     [INSPECT]: { value: () => outcome },
   });
 }

@@ -136,7 +136,7 @@ export class RunState {
     }
   }
 
-  /** Precedes a new call of the handler. */
+  /** Precedes a new call of the handler, and its read of a failed child's result. */
   requireCheckedChildren(): void {
     if (this.childError === null) return;
     this.noteMistake(this.childError);

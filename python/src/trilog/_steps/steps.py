@@ -192,9 +192,8 @@ class Steps:
 
     def require_checked_children(self) -> None:
         """Precedes a new call of the handler."""
-        if self.failed_children is not None and (error := self.failed_children.error()):
-            self.note_mistake(error)
-            raise error
+        if self.failed_children is not None:
+            self.failed_children.require_checked()
 
     def send_before(self, wait: str) -> Operation[None]:
         """Sends the pending messages of an idle run."""
