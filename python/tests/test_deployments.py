@@ -4,7 +4,7 @@ import time
 from typing import Literal
 
 import pytest
-from processes import PATIENCE, eventually
+from processes import PATIENCE, eventually, run_trilog
 
 import trilog
 from trilog.testing import run_job
@@ -12,13 +12,17 @@ from trilog.testing import run_job
 Old, New = Literal["welcome"], Literal["welcome", "invoice"]
 
 
-def test_an_old_worker_leaves_a_job_that_it_refuses_to_a_new_one(client, name, work, caplog):
+def test_an_old_worker_leaves_a_job_that_it_refuses_to_a_new_one(
+    server, client, name, work, caplog
+):
     old, new = (client.queue(name, input=kinds, retries=0) for kinds in (Old, New))
     old.handler(lambda job: "old")
     new.handler(lambda job: job.attempt)
     job = new.add("invoice")
     worker = work(old)
     eventually(lambda: f"Job {job.address} was released" in caplog.text)
+    logs = ("job", "logs", name, job.address, "--bootstrap", server.address)
+    eventually(lambda: "is invalid: Cannot use the input of the job" in run_trilog(*logs))
     worker.stop()
     work(new)
     assert job.result(PATIENCE) == 1

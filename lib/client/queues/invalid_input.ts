@@ -41,6 +41,10 @@ export class InvalidInputGrace {
           `${limit}: ${refusal.message}`,
       );
     }
+    // A log that is not stored is printed, and would defeat the limit on warnings.
+    if (job.isLogStored) {
+      job.log(`[Released back to the queue because its input is invalid: ${refusal.message}]`);
+    }
     // Jobs that became due together would all go to the worker that is idle because it refuses them.
     const jitter = 1 + job.offset * GOLDEN_RATIO % 1;
     return Math.min(remainingMs, Math.max(MIN_DELAY_MS, ageMs * DELAY_SHARE) * jitter);

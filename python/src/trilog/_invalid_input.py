@@ -21,6 +21,14 @@ _WARNING_INTERVAL = 60
 _DEFAULT_GRACE = 3_600
 
 
+class InputRelease(Release):
+    """Releases a refused job. A release stores no error, so the job's log gets the reason."""
+
+    def __init__(self, refusal: str, delay: float) -> None:
+        super().__init__(delay=delay)
+        self.log_line = f"[Released back to the queue because its input is invalid: {refusal}]"
+
+
 class InvalidInputGrace:
     def __init__(self, grace: Duration | None = None) -> None:
         self._grace = _DEFAULT_GRACE if grace is None else seconds_of("invalid_input_grace", grace)
@@ -47,7 +55,7 @@ class InvalidInputGrace:
             log.warning(text, job["address"], consequence, math.ceil(remaining), shown)
         # Jobs that became due together would all go to the worker that is idle as it refuses them.
         delay = max(_MIN_DELAY, age * _DELAY_SHARE) * random.uniform(1, 2)
-        return Release(delay=min(remaining, delay))
+        return InputRelease(refusal, min(remaining, delay))
 
 
 def _due_time(job: Fields) -> float:

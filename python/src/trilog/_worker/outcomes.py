@@ -11,6 +11,7 @@ from .._attempt import Attempt
 from .._changes import ChangedValueError
 from .._clock import monotonic
 from .._errors import PermanentError, Release, Retry, StepError, TrilogError, awaiting_repair
+from .._invalid_input import InputRelease
 from .._job import BaseJob
 from .._json import UnresolvedTypeError, convert
 from .._logs import escaped, label_of, log_fields_of
@@ -96,6 +97,9 @@ def fail(attempt: Attempt, error: BaseException) -> None:
     route, cause, pause_seconds = verdict_of(attempt, error)
     fields: Fields = {} if pause_seconds is None else {"pause_seconds": pause_seconds}
     if route == "release":
+        # A log that is not stored is printed, and would defeat the limit on warnings.
+        if isinstance(cause, InputRelease) and attempt.log.is_stored:
+            attempt.log.add(cause.log_line, attempt.number)
         if attempt.end(route, fields, ended_error()) and not _is_deliberate(cause):
             text = "Job %s returns to its queue, because it has failed while its worker stops"
             _log(attempt, logging.WARNING, error, text)

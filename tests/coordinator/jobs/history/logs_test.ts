@@ -13,7 +13,7 @@ import { runJob } from "../../../../lib/client/testing/mod.ts";
 import { ClientProcess } from "../../../../lib/verify/sim/deployment/clients.ts";
 import { World } from "../../../support/backup_world.ts";
 import { RestWorld, SEND, WORK } from "../../../gateways/http/rest_world.ts";
-import { smallScenario as scenario } from "../results/scenario.ts";
+import { schema, smallScenario as scenario } from "../results/scenario.ts";
 
 async function linesOf(client, address: string, group = "q") {
   const job = parseJobAddress(address);
@@ -52,6 +52,16 @@ Deno.test("the lines of each attempt are readable within a second, while the job
       [2, "calling { order: 2 }"],
     ]);
     assertEquals([(await jobs[1].status()).state, printed], ["running", []]);
+    await worker.stop();
+  }));
+
+Deno.test("a job that is released for its invalid input has the reason in its log", () =>
+  scenario(async ({ client, wait }) => {
+    const worker = client.queue("q", { input: schema(() => undefined) }).process(() => {});
+    await worker.ready;
+    await client.queue("q").add(1);
+    await wait(3_000);
+    assertMatch((await textsOf(client))[0], /^\[Released .* input is invalid: .* is wrong\]$/);
     await worker.stop();
   }));
 
