@@ -18,7 +18,7 @@ import trilog
 from trilog import outbox
 from trilog._attempt import Attempt
 from trilog._held_messages import Held
-from trilog._http import UntrustedError
+from trilog._http import HttpResponse, UntrustedError
 from trilog._sockets import Sockets
 from trilog.testing._local_run import LocalReporter
 
@@ -236,6 +236,24 @@ def test_a_slow_refusal_for_a_full_disk_keeps_its_code(outage, monkeypatch, opti
     _, queue, *_ = objects_of(trilog.Client("127.0.0.1:1"), is_created=True)
     with fails_with("disk_full"):
         queue.add(1, **options)
+
+
+@pytest.mark.parametrize("has_answered", [False, True])
+def test_an_address_that_has_never_spoken_http_gets_a_hint(monkeypatch, has_answered):
+    responses = [HttpResponse(502, b"", None, None)] * has_answered
+
+    def exchange(*_):
+        if responses:
+            return responses.pop()
+        raise ConnectionError("the connection was closed")
+
+    monkeypatch.setattr(Sockets, "exchange", exchange)
+    with trilog.Client("127.0.0.1:1", timeout=0) as client:
+        for _ in range(2):
+            with pytest.raises(trilog.TrilogError) as failed:
+                client.queue("mail").counts()
+    assert "the connection was closed" in str(failed.value)
+    assert ("use its --http address" in str(failed.value)) != has_answered
 
 
 def test_the_outbox_keeps_its_rows_and_its_relay_ends_in_time(outage, tmp_path, caplog):
