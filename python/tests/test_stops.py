@@ -23,6 +23,12 @@ def converting_jobs(client, name):
     return queues, [eventually(lambda job=job: job.status().progress)[1] for job in jobs]
 
 
+def start_python(server, name, folder, *words):
+    path = str(Path(trilog.__file__).parents[1])
+    variables = {"TRILOG_BOOTSTRAP": server.address, "QUEUE": name, "PYTHONPATH": path}
+    return Process(folder, [sys.executable, "-u", *words], env={**os.environ, **variables})
+
+
 def assert_free_of_charge(queues):
     for queue in queues:
         counts = queue.counts()
@@ -43,14 +49,43 @@ def test_a_signal_costs_nothing_however_late_the_supervisor_handles_it(client, n
     assert_free_of_charge(queues)
 
 
+SCRIPT = """
+import multiprocessing, os, time, trilog
+queue = trilog.Client().queue(os.environ["QUEUE"])
+@queue.handler
+{kind} run(job):
+    child = multiprocessing.get_context("fork").Process(target=time.sleep, args=[600])
+    child.start()
+    time.sleep(0.5)
+    child.terminate()
+    child.join()
+    print("running", flush=True)
+    while not os.path.exists(job.data):
+        time.sleep(0.01)
+    return "finished"
+trilog.Worker(queue).run()
+"""
+
+
+@pytest.mark.parametrize("kind", ["def", "async def"])
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
+def test_a_script_finishes_its_job_and_then_ends_by_its_signal(
+    server, client, name, tmp_path, kind, number
+):
+    job = client.queue(name).add(str(tmp_path / "go"))
+    with start_python(server, name, tmp_path, "-c", SCRIPT.format(kind=kind)) as script:
+        script.await_output("running")
+        script.process.send_signal(number)
+        (tmp_path / "go").touch()
+        assert script.status() == -number
+    assert (job.status().state, job.result(PATIENCE)) == ("done", "finished")
+
+
 @pytest.mark.parametrize("reaches_all", [True, False])
 def test_a_signal_to_an_application_costs_its_worker_nothing(
     server, client, name, tmp_path, reaches_all
 ):
-    path = str(Path(trilog.__file__).parents[1])
-    variables = {"TRILOG_BOOTSTRAP": server.address, "QUEUE": name, "PYTHONPATH": path}
-    words = [sys.executable, "-u", HERE / "stop_app.py"]
-    with Process(tmp_path, words, env={**os.environ, **variables}) as application:
+    with start_python(server, name, tmp_path, HERE / "stop_app.py") as application:
         queues, programs = converting_jobs(client, name)
         for queue in queues:
             queue.pause()

@@ -5,6 +5,7 @@ before it judges a failure. No clock decides that.
 """
 
 import contextlib
+import os
 import signal
 import threading
 from collections import deque
@@ -23,6 +24,44 @@ STOP_SIGNALS: list[signal.Signals] = [
 #: A web server stops its worker only after its last request, and an application may not stop at
 #: all. Without a stop, a signal therefore explains the failures of this many seconds.
 _AFTERMATH_SECONDS = 5
+
+
+@contextlib.contextmanager
+def stopping_first(stop: Callable[[], None]) -> Iterator[None]:
+    """Calls `stop` at a signal that would end the process, and postpones it to the block's end.
+
+    A second signal takes effect at once. Only the main thread can do that.
+    """
+    is_main = threading.current_thread() is threading.main_thread()
+    defaults = {
+        number: handler
+        for number in (STOP_SIGNALS if is_main else ())
+        if (handler := signal.getsignal(number)) in (signal.SIG_DFL, signal.default_int_handler)
+    }
+    postponed: list[int] = []
+    pid = os.getpid()
+
+    def restore() -> None:
+        while defaults:
+            signal.signal(*defaults.popitem())
+
+    def postpone(number: int, _: FrameType | None) -> None:
+        # A process that a handler has forked inherits this function, and must still end.
+        if not postponed and os.getpid() == pid:
+            postponed.append(number)
+            return stop()
+        postponed.clear()
+        restore()
+        signal.raise_signal(number)
+
+    for number in defaults:
+        signal.signal(number, postpone)
+    try:
+        yield
+    finally:
+        restore()
+    for postponed_number in postponed:
+        signal.raise_signal(postponed_number)
 
 
 class StopSignals:

@@ -24,6 +24,7 @@ from .host_loop import guarding_child_tasks
 from .interpreter import start_interpreter
 from .options import WorkerOptions, default_name, grace_seconds_of
 from .own_loop import run_in_own_loop
+from .stop_signals import stopping_first
 from .threads import HandlerExecutor, in_thread
 
 log = logging.getLogger("trilog")
@@ -81,12 +82,17 @@ class Worker:
         self.ready: threading.Event = self._host.ready
 
     def run(self) -> None:
-        """Blocks until the worker has stopped. Raises `TrilogError` if it cannot continue."""
-        if self._host.needs_event_loop:
-            run_in_own_loop(self._run_in_own_loop())
-        else:
-            with self._host.signals.observing():
-                self._run(None)
+        """Blocks until the worker has stopped. Raises `TrilogError` if it cannot continue.
+
+        In the main thread, SIGTERM and Ctrl-C first stop the worker gracefully, and then have their
+        usual effect. A signal for which you have set a handler is left to that handler.
+        """
+        with stopping_first(self.stop):
+            if self._host.needs_event_loop:
+                run_in_own_loop(self._run_in_own_loop())
+            else:
+                with self._host.signals.observing():
+                    self._run(None)
 
     async def run_async(self) -> None:
         """Like `run`, with `async` handlers in this event loop. Cancelling it stops the worker.
