@@ -48,3 +48,14 @@ Deno.test("a signal at the prompt restores the terminal's settings", async () =>
   await served;
   assertEquals(terminal.rawModes, [true, false]);
 });
+
+Deno.test("after a signal, the command in flight is printed and no other starts", async () => {
+  for (const isTerminal of [true, false]) {
+    const controller = new AbortController();
+    const input = [isTerminal ? "one\rtwo\r" : "one\ntwo\n"];
+    const { terminal, session } = prompt({ isTerminal, input, staysOpen: true }, controller.signal);
+    const line = (text: string) => (controller.abort(), refusing(text).line(text));
+    assertEquals(await session.serve({ ...refusing("no"), line }), 130);
+    assertEquals(terminal.stdout, "one\n");
+  }
+});

@@ -1,5 +1,6 @@
 /** This module provides the command language of the key-value store and its client. */
 
+import { unlessAborted } from "../../base/async/abort.ts";
 import { EMPTY_BYTES } from "../../base/encoding/bytes.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
@@ -160,10 +161,11 @@ export function kvRepl(
     }
     if (request.op !== "watch") return await client.run(request);
     let remaining = request.max ?? Infinity;
-    if (remaining === 0) return { ok: true, request, answer: { kind: "done" } };
+    const done = { ok: true, request, answer: { kind: "done" } } as const;
+    if (remaining === 0) return done;
     const onOutage = (reason: string | null) =>
       warn?.(reason === null ? "the watch continues" : `${reason}; the watch keeps trying`);
-    return await client.watch(
+    const watched = client.watch(
       request,
       async (change) => {
         await show(change);
@@ -173,5 +175,6 @@ export function kvRepl(
       signal,
       onOutage,
     );
+    return await unlessAborted(watched, signal) ?? done;
   });
 }

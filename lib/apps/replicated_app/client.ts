@@ -10,7 +10,7 @@ import { type ErrorCode, toTrilogError } from "../../base/errors.ts";
 import { errorReason } from "../../base/async/failures.ts";
 import { limits } from "../../base/limits.ts";
 import type { Packable } from "../../base/encoding/msgpack.ts";
-import { Attempts, firstAttemptMs } from "../../consensus/node/attempts.ts";
+import { Attempts, firstAttemptMs, interruptible } from "../../consensus/node/attempts.ts";
 import type { Backend } from "../../consensus/node/backends.ts";
 import type { AnyApplication, QueryOf, RequestOf, ResponseOf } from "./application.ts";
 import { type CommonRequest, type CommonResponse, queryNode } from "./common.ts";
@@ -25,6 +25,8 @@ export interface AppClientOptions<B extends Backend = Backend> {
   readonly unique: () => string;
   /** The timeout for one request, including all retries. The default is `limits.responseMs`. */
   readonly timeoutMs?: number;
+  /** Aborting this signal ends a request as its timeout would, so its outcome is still reported. */
+  readonly signal?: AbortSignal | undefined;
   /** This is present only at the prompt of a node. */
   readonly ownNode?: OwnNode | undefined;
 }
@@ -83,16 +85,17 @@ export class AppClient<App extends AnyApplication, B extends Backend = Backend> 
     const { backend, language: { application } } = this;
     const command = application.options.commands[request.op];
     const timeoutMs = firstAttemptMs(this.timeoutMs);
-    if (timeoutMs === null) return undefined;
+    const { signal } = this.options;
+    if (timeoutMs === null || signal?.aborted) return undefined;
     if (command?.kind === "question" && command.page === undefined) {
       const response = backend.query(application.queries.pack(request), false, timeoutMs);
-      return { requestId: null, response };
+      return { requestId: null, response: interruptible(response, signal) };
     }
     if (command?.kind !== "change") return undefined;
     const requestId: string | null = request.requestId ?? this.requestIdFromCachedCount();
     if (requestId === null) return undefined;
     const bytes = application.encodeChange(request, requestId);
-    return { requestId, response: backend.command(bytes, timeoutMs) };
+    return { requestId, response: interruptible(backend.command(bytes, timeoutMs), signal) };
   }
 
   private async runWith(
@@ -142,7 +145,7 @@ export class AppClient<App extends AnyApplication, B extends Backend = Backend> 
 
   /** Creates the retry state for one request. */
   protected newAttempts(startMs: number = this.options.clock.monotonicMs()): Attempts {
-    return new Attempts(this.options.clock, startMs + this.timeoutMs);
+    return new Attempts(this.options.clock, startMs + this.timeoutMs, this.options.signal);
   }
 
   /**
@@ -276,6 +279,7 @@ export class AppClient<App extends AnyApplication, B extends Backend = Backend> 
   }
 
   private outageAdvice(error: Attempts["error"]): string {
+    if (this.options.signal?.aborted) return "";
     const isOutage = error === null || error.retryable || error.code === "outcome_unknown";
     const advice = isOutage ? this.options.ownNode?.outageAdvice?.() : null;
     return advice ? ` (${advice})` : "";

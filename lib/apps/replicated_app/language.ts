@@ -121,7 +121,10 @@ export class Language<App extends AnyApplication, Style = undefined> {
     const { usage } = command;
     const [min, max] = wordCounts(usage);
     if (typed.args.length < min || typed.args.length > max) {
-      throw usageError(op, `usage: ${usage}`);
+      // A value may begin with `#`, so that character starts a comment only at the start of a line.
+      const hasComment = typed.args.slice(min).some((word) => COMMENT.test(word));
+      const hint = hasComment ? "a comment needs a line of its own; " : "";
+      throw usageError(op, `${hint}usage: ${usage}`);
     }
     const request = { op, ...command.read(typed, this.style) };
     return command.kind === "change" ? { ...request, requestId: requestIdOf(op, typed) } : request;

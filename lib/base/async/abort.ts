@@ -1,5 +1,6 @@
 /** This module waits for a promise until an abort signal fires. */
 
+import type { Clock } from "../time/clock.ts";
 import { ignoreBecause } from "./ignored_failures.ts";
 
 /**
@@ -21,4 +22,13 @@ export async function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): P
   } finally {
     signal.removeEventListener("abort", stop);
   }
+}
+
+/** Returns a signal that aborts `delayMs` after `signal` does. */
+export function delayedSignal(clock: Clock, signal: AbortSignal, delayMs: number): AbortSignal {
+  const controller = new AbortController();
+  const start = () => void clock.after(delayMs, () => controller.abort());
+  if (signal.aborted) start();
+  else signal.addEventListener("abort", start, { once: true });
+  return controller.signal;
 }

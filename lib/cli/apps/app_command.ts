@@ -3,7 +3,6 @@
  * runs either a node of a replicated application or a terminal, which is an interactive client.
  */
 
-import { unlessAborted } from "../../base/async/abort.ts";
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
@@ -14,7 +13,6 @@ import type { RpcClient } from "../../consensus/net/rpc_client.ts";
 import type { Context } from "../../terminal/command.ts";
 import { loginFlags, memberFlags, nodeFlags } from "../../terminal/common_flags.ts";
 import { flagName } from "../../terminal/flags.ts";
-import { exitStatus } from "../../terminal/program.ts";
 import type { Repl } from "../../terminal/repl.ts";
 import { formatDuration } from "../../base/text/units.ts";
 import { newCaller } from "../credentials/caller.ts";
@@ -57,7 +55,8 @@ export const appFlags = {
   timeout: {
     type: "duration",
     default: "5s",
-    help: "how long to wait for a response, including retries",
+    help: "how long to wait for a response, including retries; a long --election-timeout " +
+      "raises the default",
   },
   ...memberFlags,
   ...nodeFlags,
@@ -79,6 +78,11 @@ const NORMAL_STARTUP_MS = 500;
 export function timeoutAfterStartup(timeoutMs: number, sinceStartMs: number): number {
   return timeoutMs - Math.max(0, sinceStartMs - NORMAL_STARTUP_MS);
 }
+
+/** An election takes up to two election timeouts, and the new leader may wait for an old lease. */
+const FAILOVER_TIMEOUTS = 3;
+/** The time for the request itself after a failover. */
+const REQUEST_MS = 2_000;
 
 /** The shared behaviour of the `atm` and `kv` commands. */
 export class AppCommand {
@@ -124,9 +128,8 @@ export class AppCommand {
       return `--connect runs a client, not a node, so ${flag} does not apply; remove it`;
     });
     const names = { name: "terminal", program: this.program };
-    return await withCaller(context.flags, names, async (caller, history) => {
-      const exitStatusPromise = session.serve(newRepl(caller, history));
-      return await unlessAborted(exitStatusPromise, context.signal) ?? exitStatus.interrupted;
+    return await withCaller(context.flags, names, (caller, history) => {
+      return session.serve(newRepl(caller, history));
     });
   }
 
@@ -136,8 +139,12 @@ export class AppCommand {
     throw this.usage(`--timeout must be at least ${formatDuration(shortestMs)}`);
   }
 
-  /** Returns the timeout for a command that is sent now. */
-  timeoutOf({ flags: { timeout }, words }: AppContext): number {
+  /** Returns the timeout for a command that is sent now. Its default outlasts a failover. */
+  timeoutOf({ flags, rawFlags, words }: AppContext, leaseMs = 0): number {
+    const failoverMs = FAILOVER_TIMEOUTS * Math.max(flags.electionTimeout, leaseMs);
+    const timeout = rawFlags.timeout === undefined
+      ? Math.max(flags.timeout, failoverMs + REQUEST_MS)
+      : flags.timeout;
     return words.length === 0 ? timeout : timeoutAfterStartup(timeout, systemClock.monotonicMs());
   }
 }

@@ -3,9 +3,11 @@
  * prompt, a pipe, or the command line.
  */
 
+import { delayedSignal, unlessAborted } from "../../base/async/abort.ts";
 import { concatBytes, displayText, utf8 } from "../../base/encoding/bytes.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
 import { printable } from "../../base/text/visible.ts";
+import { systemClock } from "../../base/time/system_clock.ts";
 import type { Context } from "../../terminal/command.ts";
 import { HistoryFile, historyPath } from "../../terminal/deno_history_file.ts";
 import { type Layout, type Repl, serveRepl } from "../../terminal/repl.ts";
@@ -23,7 +25,7 @@ export interface TerminalSessionOptions {
    * that stores previously typed lines.
    */
   readonly language: string;
-  /** The exit status after Ctrl-C at the prompt. */
+  /** The exit status after Ctrl-C or SIGTERM. */
   readonly interruptedStatus: number;
   /** Returns the completions for the last word of a line. */
   readonly complete: (line: string) => readonly string[];
@@ -32,6 +34,16 @@ export interface TerminalSessionOptions {
 }
 
 const NEWLINE = utf8("\n");
+
+/** The time that a command in flight still has. It is short, because a second Ctrl-C exits. */
+const FINISH_MS = 500;
+/** A reader that has stopped reading the output must not keep the process alive. */
+const PRINT_MS = 2_000;
+
+/** Returns the signal at which a client reports the command in flight without its response. */
+export function giveUpSignal({ signal }: Pick<Context, "signal">): AbortSignal {
+  return delayedSignal(systemClock, signal, FINISH_MS);
+}
 
 export class TerminalSession {
   /** Whether the input was a pipe or a file, and ended without a single line. */
@@ -53,10 +65,25 @@ export class TerminalSession {
     else this.reader.printAbove(printable(line, "\n"));
   }
 
-  /** Runs commands until the input ends, and returns the exit status. */
+  /**
+   * Runs commands until the input ends or the signal aborts, and returns the exit status. After the
+   * signal, it prints the outcome of the command in flight, and starts no other.
+   */
   async serve(repl: Repl): Promise<number> {
-    const { words, json } = this.context;
-    if (words.length > 0) return await this.runOne(repl, words);
+    const { words, signal } = this.context;
+    const { interruptedStatus } = this.options;
+    if (signal.aborted) return interruptedStatus;
+    const served = words.length > 0 ? this.runOne(repl, words) : this.runLines(repl);
+    const status = await unlessAborted(
+      served,
+      delayedSignal(systemClock, signal, FINISH_MS + PRINT_MS),
+    ) ?? exitStatus.failed;
+    // A node stops cleanly at a signal, but must not report success for a command that has failed.
+    return signal.aborted ? interruptedStatus || status : status;
+  }
+
+  private async runLines(repl: Repl): Promise<number> {
+    const { json } = this.context;
     const interactive = this.terminal.stdinIsTerminal;
     const layout: Layout = json ? "json" : interactive ? "lines" : "line";
     const lines = interactive ? this.typedLines() : this.pipedLines();
@@ -90,12 +117,19 @@ export class TerminalSession {
   }
 
   private async *pipedLines(): AsyncGenerator<string | TrilogError, void, void> {
-    let isEmpty = true;
-    for await (const line of readTextLines(this.terminal.stdin, this.options.lines)) {
-      isEmpty = false;
-      yield line;
+    const { signal } = this.context;
+    const lines = readTextLines(this.terminal.stdin, this.options.lines);
+    try {
+      for (let isFirst = true;; isFirst = false) {
+        const next = await unlessAborted(lines.next(), signal);
+        if (next === null || signal.aborted) return;
+        if (next.done) return void (this.wasInputEmpty = isFirst);
+        yield next.value;
+      }
+    } finally {
+      // After the signal, a read may be pending for ever, and `return` would wait for it.
+      if (!signal.aborted) await lines.return();
     }
-    this.wasInputEmpty = isEmpty;
   }
 
   private async *typedLines(): AsyncGenerator<string, void, void> {
@@ -106,7 +140,7 @@ export class TerminalSession {
     printError(this.terminal, "Type help to list the commands, and quit to leave.");
     this.reader = new LineReader(this.terminal, { complete, history: history.load(), signal });
     try {
-      for (;;) {
+      while (!signal.aborted) {
         const line = await this.reader.next(`${typeof prompt === "string" ? prompt : prompt()}> `);
         if (line === null) return;
         history.add(line);

@@ -15,7 +15,11 @@ import { AppCommand, appFlags, nodeOnlyFlags } from "../apps/app_command.ts";
 import type { RecordFile } from "../apps/deno_record_file.ts";
 import { withOutageAdvice } from "../apps/outage_advice.ts";
 import { RecordedAtmClient } from "../apps/recorded_clients.ts";
-import { TerminalSession, type TerminalSessionOptions } from "../apps/terminal_session.ts";
+import {
+  giveUpSignal,
+  TerminalSession,
+  type TerminalSessionOptions,
+} from "../apps/terminal_session.ts";
 import { localNodes } from "../server/node_defaults.ts";
 
 const START_ADVICE = "without --connect, this is a client of the ATMs a1, a2 and a3 on this " +
@@ -67,7 +71,14 @@ export function replOf(
   ownNode?: OwnNode,
 ): Repl {
   const timeoutMs = atm.timeoutOf(context);
-  const options = { backend, clock: systemClock, unique: randomIdentity, timeoutMs, ownNode };
+  const options = {
+    backend,
+    clock: systemClock,
+    unique: randomIdentity,
+    timeoutMs,
+    ownNode,
+    signal: giveUpSignal(context),
+  };
   return bankRepl(
     history === null ? new AtmClient(options) : new RecordedAtmClient(options, history),
   );

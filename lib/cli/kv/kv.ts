@@ -9,7 +9,6 @@ import {
 } from "../../apps/kv/client.ts";
 import { formatChange } from "../../apps/kv/commands/watch.ts";
 import type { OwnNode } from "../../apps/replicated_app/isolation_commands.ts";
-import { unlessAborted } from "../../base/async/abort.ts";
 import { limits } from "../../base/limits.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import { randomIdentity } from "../../base/system_random.ts";
@@ -23,7 +22,11 @@ import { RecordFile } from "../apps/deno_record_file.ts";
 import { withOutageAdvice } from "../apps/outage_advice.ts";
 import { localNodes } from "../server/node_defaults.ts";
 import { RecordedKvClient } from "../apps/recorded_clients.ts";
-import { TerminalSession, type TerminalSessionOptions } from "../apps/terminal_session.ts";
+import {
+  giveUpSignal,
+  TerminalSession,
+  type TerminalSessionOptions,
+} from "../apps/terminal_session.ts";
 import { printError } from "../../terminal/terminal.ts";
 
 /**
@@ -118,7 +121,7 @@ export async function runClusterClient(
   context: KvContext,
   bootstrap: readonly string[],
 ): Promise<number> {
-  const { flags, signal } = context;
+  const { flags } = context;
   kv.checkTimeout(context, MIN_CALL_MS);
   // The queue's client is loaded only here, so that it does not slow the start of other clients.
   const { openClusterStore } = await import("./cluster_store.ts");
@@ -126,10 +129,9 @@ export async function runClusterClient(
   const history = flags.record === undefined ? null : new RecordFile(flags.record, kv.program);
   try {
     const repl = replOf(context, store, history);
-    const served = sessionOf(context).serve(
+    return await sessionOf(context).serve(
       flags.bootstrap === undefined ? withOutageAdvice(repl, context, connectAdvice()) : repl,
     );
-    return await unlessAborted(served, signal) ?? exitStatus.interrupted;
   } finally {
     history?.close();
     store.close();
@@ -163,8 +165,15 @@ export function replOf(
   ownNode?: OwnNode,
 ): Repl {
   const { flags: { base64 }, json, terminal, signal } = context;
-  const timeoutMs = kv.timeoutOf(context);
-  const options = { backend, clock: systemClock, unique: randomIdentity, timeoutMs, ownNode };
+  const timeoutMs = kv.timeoutOf(context, context.flags.lease);
+  const options = {
+    backend,
+    clock: systemClock,
+    unique: randomIdentity,
+    timeoutMs,
+    ownNode,
+    signal: giveUpSignal(context),
+  };
   return kvRepl({
     client: history === null ? new KvClient(options) : new RecordedKvClient(options, history),
     base64,

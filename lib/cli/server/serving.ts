@@ -17,7 +17,8 @@ interface RunningServer {
   stop(): Promise<void>;
   /**
    * Runs the server's interactive terminal, if it has one. When the terminal session ends, the
-   * server stops with the session's exit status.
+   * server stops with the session's exit status. The session watches the signal itself, because its
+   * last command needs the running server.
    */
   terminal?(): Promise<number>;
 }
@@ -36,9 +37,11 @@ export async function serve(
   const heap = denoHeap();
   const server = await Promise.try(start, onFatal).catch(rethrowWithRemedy);
   printError(terminal, `listening on ${server.address}`);
-  const ended = server.terminal === undefined ? failed : Promise.race([failed, server.terminal()]);
+  const ended = server.terminal === undefined
+    ? unlessAborted(failed, signal)
+    : Promise.race([failed, server.terminal()]);
   const collectionTimer = heap && keepHeapSmall(systemClock, heap, server.loopDelay);
-  const status = await unlessAborted(ended, signal).finally(() => collectionTimer?.cancel());
+  const status = await ended.finally(() => collectionTimer?.cancel());
   await server.stop();
   return status ?? exitStatus.done;
 }

@@ -4,7 +4,8 @@
  */
 
 import type { Clock } from "../../base/time/clock.ts";
-import { sentenceOf, type TrilogError } from "../../base/errors.ts";
+import { sentenceOf, TrilogError } from "../../base/errors.ts";
+import { unlessAborted } from "../../base/async/abort.ts";
 import { Retry } from "../../base/async/retry.ts";
 import type { Text } from "../../base/text/sentence.ts";
 
@@ -32,14 +33,25 @@ export function firstAttemptMs(timeoutMs: number): number | null {
   return timeoutMs < MIN_ATTEMPT_MS ? null : timeoutMs - GRACE_MS;
 }
 
+const INTERRUPTED = "Cannot wait for a response: the command was interrupted";
+
+/** Rejects with `outcome_unknown` if `signal` aborts before the attempt has settled. */
+export function interruptible<T>(attempt: Promise<T>, signal?: AbortSignal): Promise<T> {
+  if (signal === undefined) return attempt;
+  return unlessAborted(attempt.then((response) => ({ response })), signal).then((settled) => {
+    if (settled === null) throw new TrilogError("outcome_unknown", INTERRUPTED);
+    return settled.response;
+  });
+}
+
 export class Attempts {
   /** The error of the last attempt, or null if none has failed. */
   error: TrilogError | null = null;
   private readonly retry: Retry;
   private delayMs = FIRST_DELAY_MS;
 
-  /** `deadlineMs` is monotonic time. */
-  constructor(clock: Clock, deadlineMs: number) {
+  /** `deadlineMs` is monotonic time. Aborting `signal` ends the attempts before the deadline. */
+  constructor(clock: Clock, deadlineMs: number, private readonly signal?: AbortSignal) {
     this.retry = new Retry(clock, deadlineMs, MIN_ATTEMPT_MS);
   }
 
@@ -57,10 +69,14 @@ export class Attempts {
     attempt: (timeoutMs: number) => Promise<T>,
     firstAttempt?: Promise<T>,
   ): Promise<T | null> {
+    const { signal } = this;
     const result = await this.retry.run(
-      (remainingMs) => attempt(remainingMs - GRACE_MS),
+      (remainingMs) => {
+        if (signal?.aborted) throw new TrilogError("unavailable", INTERRUPTED);
+        return interruptible(attempt(remainingMs - GRACE_MS), signal);
+      },
       (error) => {
-        if (!error.retryable) return null;
+        if (!error.retryable || signal?.aborted) return null;
         const { delayMs } = this;
         this.delayMs = Math.min(delayMs * 2, MAX_DELAY_MS);
         return delayMs;

@@ -25,12 +25,14 @@ class Atm {
   readonly line = new FakeBackend(bankApp, this.bank);
   readonly clock = this.line.clock;
   readonly client: AtmClient;
+  readonly interruption = new AbortController();
 
   constructor(commandOutcomes: CallOutcome[] = [], queryOutcomes: CallOutcome[] = []) {
     const { line: backend, clock } = this;
     Object.assign(backend, { commandOutcomes, queryOutcomes });
     let made = 0;
-    this.client = new AtmClient({ backend, clock, unique: () => `u${made += 1}` });
+    const { signal } = this.interruption;
+    this.client = new AtmClient({ backend, clock, signal, unique: () => `u${made += 1}` });
   }
 
   async type(line: string): Promise<BankOutcome | null> {
@@ -296,6 +298,30 @@ Deno.test("no timer is left behind", async () => {
   await atm.type("deposit alice 1");
   await atm.type("balance alice");
   assertEquals(atm.clock.pendingTimers, 0);
+});
+
+Deno.test("an interrupted command reports its request id, or that nothing moved", async () => {
+  const interrupt = (atm: Atm) => {
+    atm.clock.after(100, () => atm.interruption.abort());
+    return failureOf(atm, "deposit alice 1");
+  };
+  for (const isFirstCommand of [true, false]) {
+    const atm = new Atm();
+    if (!isFirstCommand) await atm.type("deposit alice 1");
+    atm.line.commandOutcomes = ["hangs after"];
+    const { code, requestId, message } = await interrupt(atm);
+    assertEquals([code, typeof requestId], ["outcome_unknown", "string"]);
+    assertStringIncludes(message, ": the command was interrupted");
+  }
+  const unsent = new Atm();
+  unsent.interruption.abort();
+  assertEquals([(await interrupt(unsent)).code, unsent.line.commands], ["unavailable", []]);
+  assertEquals((await interrupt(new Atm(always({ before: "not_leader" })))).code, "unavailable");
+});
+
+Deno.test("a comment after a command is refused with the reason", async () => {
+  const { message } = await failureOf(new Atm(), "withdraw w 1 # rent");
+  assertStringIncludes(message, "a comment needs a line of its own");
 });
 
 async function serve(lines: readonly (string | TrilogError)[]): Promise<[boolean, string[]]> {
