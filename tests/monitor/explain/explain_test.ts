@@ -454,7 +454,7 @@ Deno.test("the command that starts a broker is complete, also if the broker is p
   );
   assertEquals(
     start("m2:9001", "/srv/trilog/broker"),
-    "trilog server --listen m2:9001 --join m1:9001,m2:9001,m3:9001 --data /srv/trilog",
+    "trilog server --id b2 --listen m2:9001 --join m1:9001,m2:9001,m3:9001 --data /srv/trilog",
   );
 });
 

@@ -53,9 +53,10 @@ Deno.test("a dead server is one finding, whose command restarts it", () => {
   );
   assertEquals(
     finding.command,
-    "trilog server --listen s3:9001 --join s1:9001,s2:9001,s3:9001 --data DIR",
+    "trilog server --id s3 --listen s3:9001 --join s1:9001,s2:9001,s3:9001 --data DIR",
   );
   assertStringIncludes(finding.advice!, "replace it with `trilog server --listen HOST:PORT --join");
+  assertStringIncludes(finding.advice!, "recovery.md#replace-a-disk");
   assertEquals(explainSubject("s3", evidence).map(({ command }) => command), [finding.command]);
 });
 
@@ -88,4 +89,18 @@ Deno.test("a dead server's advice names the way to replace it, also if its machi
     const [{ advice }] = explainCluster(failedServer({ failure, isDead: true }));
     assertStringIncludes(advice!, "recovery.md#replace-a-server");
   }
+});
+
+Deno.test("a server whose address has gone to a new name is replaced by that name", () => {
+  const { status, contacts } = failedServer({ failure: null, isDead: true });
+  const occupant = manager("new", { address: "s3:9001", role: "learner" });
+  const contact = { ...contacts.get("s3")!, identities: { manager: occupant.replicaId } };
+  const evidence = evidenceOf({
+    ...status,
+    managers: [...status.managers, occupant],
+    brokers: [broker("new", { address: "s3:9001" }), ...status.brokers],
+  }, { contacts: new Map([...contacts, ["s3", contact], ["new", contact]]) });
+  const { text, command } = explainCluster(evidence).find(({ subject }) => subject === "s3")!;
+  assertStringIncludes(text, "Server s3 is gone, and new runs at its address");
+  assertStringIncludes(command!, "trilog cluster replace-manager s3 new=s3:9001");
 });

@@ -68,7 +68,7 @@ Deno.test("the command that restarts a server has the flags with which it ran", 
   const history = await historyOf(rawFlags, { insecure: true, tokenFile: "/etc/token" });
   assertEquals(
     startBrokerCommand(server, { status, ...history }),
-    `trilog server --listen 0.0.0.0:9001 ${SERVER} --cores 3 --advertise m2:9001 ` +
+    `trilog server --id m2 --listen 0.0.0.0:9001 ${SERVER} --cores 3 --advertise m2:9001 ` +
       `${pathFlag("--token-file", "/etc/token")} --tls-ca system ` +
       `${pathFlag("--tls-cert", "my cert.pem")} --insecure`,
   );
@@ -105,7 +105,7 @@ Deno.test("flags that do not fit into one sample of the history are recorded in 
 Deno.test("the number of cores is inferred for a server whose flags are not known", () => {
   assertEquals(
     startManagerCommand(server, { status }),
-    `trilog server --listen m2:9001 ${SERVER} --cores 3`,
+    `trilog server --id m2 --listen m2:9001 ${SERVER} --cores 3`,
   );
 });
 

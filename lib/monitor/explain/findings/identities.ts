@@ -4,6 +4,7 @@
  */
 
 import { labelOf, type MetricFamily } from "../../../base/metrics.ts";
+import type { ManagerStatus } from "../../../protocol/mod.ts";
 import type { Contact, Evidence, ServerKind } from "../evidence.ts";
 
 export function identitiesIn(
@@ -25,4 +26,15 @@ export function hasLostData(
   if (reported === undefined || reported === replicaId) return false;
   // Servers that have exchanged their addresses have lost nothing.
   return ![...status.managers, ...status.brokers].some((other) => other.replicaId === reported);
+}
+
+/** Returns the member with another name that is registered at a manager's address and responds there. */
+export function occupantOf(
+  { id, address }: ManagerStatus,
+  { status, contacts }: Pick<Evidence, "status" | "contacts">,
+): ManagerStatus | undefined {
+  const reported = contacts.get(id)?.identities?.manager;
+  return status.managers.find((other) =>
+    other.id !== id && other.address === address && other.replicaId === reported
+  );
 }

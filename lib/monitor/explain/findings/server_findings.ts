@@ -4,17 +4,19 @@
  * brings all of them back.
  */
 
+import { argumentWord } from "../../../base/text/shell_words.ts";
 import type { BrokerStatus, ManagerStatus } from "../../../protocol/mod.ts";
 import { codeAndLevel } from "../catalog/mod.ts";
 import { brokerState, isOutOfContact } from "../cluster_state.ts";
-import { startManagerCommand } from "../remedies/commands.ts";
+import { clientCommand, startManagerCommand } from "../remedies/commands.ts";
 import type { Evidence, Finding } from "../evidence.ts";
 import { isPartOfServer, serverOf, votingManagers } from "../reports/growth.ts";
-import { hasLostData } from "./identities.ts";
+import { hasLostData, occupantOf } from "./identities.ts";
 import { hasEnded } from "./outage.ts";
 import { bySeverity } from "../../../consensus/diagnosis/finding.ts";
 
 export const SEE_REPLACEMENT = "(see docs/operations/recovery.md#replace-a-server)";
+const SEE_NEW_DISK = "(see docs/operations/recovery.md#replace-a-disk)";
 
 /** The findings about managers and brokers. Each has the name of its manager or broker as subject. */
 export interface PartFindings {
@@ -83,6 +85,8 @@ export function remainingManagers(
 function symptomOf(manager: ManagerStatus, { status, contacts }: Evidence): string {
   const { id } = manager;
   if (hasLostData("manager", manager, { status, contacts })) return "has lost its data";
+  const occupant = occupantOf(manager, { status, contacts });
+  if (occupant !== undefined) return `is gone, and ${occupant.id} runs at its address`;
   if (contacts.get(id)?.failure === null) {
     return "is running, but the other servers cannot reach it";
   }
@@ -100,6 +104,8 @@ function remedyOf(
   findings: readonly Finding[],
   evidence: Evidence,
 ): Pick<Finding, "advice" | "command"> {
+  const occupant = occupantOf(manager, evidence);
+  if (occupant !== undefined) return succession(manager, occupant, evidence);
   const failure = evidence.contacts.get(manager.id)?.failure;
   if (failure === null || (failure !== undefined && !hasEnded(failure))) {
     return { advice: findings[0].advice, command: findings[0].command };
@@ -109,8 +115,27 @@ function remedyOf(
     .map(({ command }) => `\`${command}\``);
   const action = manager.role === "learner" ? "remove" : "replace";
   return {
-    advice: `Restart ${manager.id} with its data directory. If it is permanently lost, ${action} ` +
+    advice: `Restart ${manager.id} with its data directory. If only its disk is lost, run the ` +
+      `same command on an empty directory ${SEE_NEW_DISK}. If it is permanently lost, ${action} ` +
       `it with ${alternatives.join(" and ")} ${SEE_REPLACEMENT}. To restart it`,
     command: restart,
+  };
+}
+
+/** The occupant may already hold replicas, so the remedy keeps it and retires the old name. */
+function succession(
+  { id }: ManagerStatus,
+  occupant: ManagerStatus,
+  { status }: Evidence,
+): Pick<Finding, "advice" | "command"> {
+  const successor = `${occupant.id}=${occupant.address}`;
+  const replace = `cluster replace-manager ${argumentWord(id)} ${argumentWord(successor)}`;
+  const drain = `trilog cluster drain ${argumentWord(id)}`;
+  const remove = `trilog cluster remove ${argumentWord(id)}`;
+  return {
+    advice: "A server that starts on an empty directory without its old --id joins under a new " +
+      `name. Let ${occupant.id} replace ${id}, and then run \`${drain}\` and \`${remove}\` ` +
+      `${SEE_REPLACEMENT}. To replace it`,
+    command: clientCommand(status, replace),
   };
 }

@@ -48,10 +48,15 @@ export function startBrokerCommand(
     candidate !== address
   );
   // If a manager has the broker's address, both belong to one `trilog server`, whose data directory
-  // has a subdirectory for each role.
+  // has a subdirectory for each role. Without `--id`, it would take a new name on an empty disk.
   const args = otherAddresses.length === managers.length
     ? ["broker", flagWord("id", id, shell), ...listenFlags, `--managers ${otherAddresses.join()}`]
-    : ["server", ...listenFlags, ...joinFlags(joinListFor(address, evidence))];
+    : [
+      "server",
+      flagWord("id", id, shell),
+      ...listenFlags,
+      ...joinFlags(joinListFor(address, evidence)),
+    ];
   const directory = directories?.get(id) ?? "DIR";
   const data = args[0] === "server" ? directory.replace(/[/\\]broker$/, "") : directory;
   return ["trilog", ...args, ...flagTexts({ data, ...otherFlags }, shell)].join(" ");
@@ -77,7 +82,8 @@ export function startManagerCommand(
   evidence: StartEvidence,
 ): string {
   const { status, directories, pages, flags } = evidence;
-  const broker = status.brokers.find((candidate) => candidate.address === address);
+  const atAddress = status.brokers.filter((candidate) => candidate.address === address);
+  const broker = atAddress.find((candidate) => candidate.id === id) ?? atAddress.at(0);
   if (broker !== undefined) return startBrokerCommand(broker, evidence);
   const peers = status.managers.map((candidate) => `${candidate.id}=${candidate.address}`).join();
   const { listen = address, http = pages?.get(id), ...otherFlags } = flags?.get(id) ?? {};
