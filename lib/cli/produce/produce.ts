@@ -4,7 +4,7 @@
  */
 
 import { SINGLETON_MODES } from "../../protocol/jobs/singletons.ts";
-import { unlessAborted } from "../../base/async/abort.ts";
+import { delayedSignal, unlessAborted } from "../../base/async/abort.ts";
 import { utf8 } from "../../base/encoding/bytes.ts";
 import { type Clock, sleep } from "../../base/time/clock.ts";
 import { toTrilogError, TrilogError } from "../../base/errors.ts";
@@ -191,6 +191,7 @@ export function produceLines(
       stallReason: () => client.trouble,
     });
     const deliveries = new Deliveries(producer, progress, json ? terminal : null, flags.receipts);
+    if (!json) warnAfterInterruption(terminal, clock, signal);
     await progress.during(async () => {
       await deliveries.sendAll(batches, args.topic, toMessage, signal)
         .finally(() => deliveries.finish(client.clock));
@@ -199,6 +200,18 @@ export function produceLines(
     });
     return 0;
   }, { connectMs: flags.timeout, terminal: json ? null : terminal, signal });
+}
+
+/** A healthy cluster has confirmed the last lines by then, and the process has exited. */
+const WARNING_DELAY_MS = 250;
+
+/** A second Ctrl-C ends the process at once, so the warning has to precede it. */
+function warnAfterInterruption(terminal: Terminal, clock: Clock, signal: AbortSignal): void {
+  delayedSignal(clock, signal, WARNING_DELAY_MS).addEventListener("abort", () => {
+    const warning = "waiting for lines that are not confirmed yet. If you press Ctrl-C again, " +
+      "they may or may not be stored";
+    printError(terminal, `trilog: ${warning}`);
+  });
 }
 
 function produceJobLines(
@@ -228,6 +241,7 @@ function produceJobLines(
     await client.topic(topic);
     const batches = new TopicLimit(client, topic)
       .lines(inputOf(flags, terminal), (max) => maxLineBytes(flags, max));
+    if (!json) warnAfterInterruption(terminal, client.clock, signal);
     await produceJobs(client, topic, batches, { ...output, defaults, deadlineMs, receipts });
     return 0;
   }, { connectMs: deadlineMs, terminal: json ? null : terminal, signal });

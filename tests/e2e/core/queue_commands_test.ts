@@ -167,6 +167,24 @@ test("produce reports a refused message at once, and reports its progress on Ctr
   assertStringIncludes(refused.text("stderr"), "1 message produced");
 });
 
+test("after Ctrl-C, produce warns while lines are unconfirmed", async ({ cluster, topic }) => {
+  await cluster.createTopic(topic);
+  const producer = cluster.start("produce", topic);
+  await producer.write("one\n");
+  await eventually("the message", async () => await cluster.runOk(["consume", topic]) === "one\n");
+  const brokers = cluster.brokers.map(({ process }) => process);
+  for (const broker of brokers) broker.signal("SIGSTOP");
+  try {
+    await producer.write("two\n");
+    await producer.line("stderr", /waiting|no response|not respond|no answer/);
+    producer.signal("SIGINT");
+    await producer.line("stderr", /not confirmed yet/);
+    assertEquals(await producer.interrupt(), 130);
+  } finally {
+    for (const broker of brokers) broker.signal("SIGCONT");
+  }
+});
+
 test("invalid requests are refused with the documented error codes", async ({ cluster, topic }) => {
   await cluster.createTopic(topic);
   const refused = async (code: string, status: number, args: string[], input = "x\n") => {
