@@ -240,6 +240,7 @@ Deno.test("a key that others can read, and a certificate or key without its coun
   assertThrows(() => ServerTls.from(flags), TrilogError, "others may read it");
   ServerTls.from({ ...flags, insecure: true });
   assertThrows(() => ServerTls.from({ tlsCert: cert }), TrilogError, "are both needed");
+  assertThrows(() => ServerTls.from({ tlsCa: cert }), TrilogError, "unset TRILOG_TLS_CA");
   assertEquals(ServerTls.from({}), null);
 });
 

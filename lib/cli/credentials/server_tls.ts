@@ -111,7 +111,10 @@ export class ServerTls {
 function readCertificate(flags: TlsFlags): Certificate {
   const { tlsCert, tlsKey, insecure = false } = flags;
   if (tlsCert === undefined || tlsKey === undefined) {
-    throw new TrilogError("usage", "Cannot serve TLS: --tls-cert and --tls-key are both needed");
+    const isOnlyCa = tlsCert === undefined && tlsKey === undefined && flags.tlsCa !== undefined;
+    const advice = isOnlyCa ? ". To run without TLS, unset TRILOG_TLS_CA and omit --tls-ca" : "";
+    const reason = `--tls-cert and --tls-key are both needed${advice}`;
+    throw new TrilogError("usage", `Cannot serve TLS: ${reason}`);
   }
   const certificate = { cert: readPem(tlsCert, "certificate"), key: readPem(tlsKey, "key") };
   if (!insecure) refuseReadable(tlsKey, "key");
