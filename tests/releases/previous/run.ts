@@ -1,13 +1,13 @@
 /**
- * This script (`deno task suite previous-release`) runs the manual and the Python tests of the
+ * This script (`deno task suite previous-release`) runs the manual and some Python tests of the
  * previous release against this build, with the libraries of that release and with the current ones.
  * It also compiles the TypeScript programs of that manual strictly, with the current types.
- * It fails on a difference that `page_differences.ts` or `python_differences.ts` does not list, and
+ * It fails on a difference that `page_differences.ts` does not list, and
  * on a listed one that does not occur. Arguments select a part, the libraries, pages or test files:
  *
  *     deno task suite previous-release manual old
  *     deno task suite previous-release types
- *     deno task suite previous-release new docs/jobs/README.md test_outages.py
+ *     deno task suite previous-release new docs/jobs/README.md test_pool.py
  */
 
 import { binary } from "../../../tools/harness/harness.ts";
