@@ -7,7 +7,7 @@
 import { assertEquals } from "@std/assert";
 import { eventually, jsonLines } from "../../tools/harness/harness.ts";
 import { type Run, SERVER_TOKEN, STORED_USER } from "./server_data.ts";
-import { FIFTY_YEARS_MS, reaches, withoutStack } from "./stored_jobs.ts";
+import { FIFTY_YEARS_MS, reaches, withCursors, withoutStack } from "./stored_jobs.ts";
 
 /** The stored jobs, with the states in which the release leaves them. */
 const STATES = {
@@ -31,8 +31,11 @@ async function withWorkers(library: string, address: string, author: string, use
         job.send("ledger", job.data);
         return author;
       });
-      if (job.saved("cursor") === undefined) await job.save("cursor", author);
-      const result = { booked, cursor: job.saved("cursor") };
+      const cursor = await withCursors(job, async () => {
+        if (job.saved("cursor") === undefined) await job.save("cursor", author);
+        return job.saved("cursor");
+      });
+      const result = { booked, cursor };
       if (job.data === "fails" && author === "release") {
         throw withoutStack(new PermanentError("out of stock"));
       }
@@ -79,7 +82,7 @@ export async function fillLevel4(
     const fillers = await parts.addMany(Array(100).fill({ data: "x".repeat(500) }));
     await Promise.all(fillers.map((job) => job.result()));
   });
-  await run(["group", "set", "bookkeepers", "--topic", "ledger", "--early-delivery"]);
+  await run(["group", "set", "bookkeepers", "--topic", "ledger"]);
   await run(["user", "add", "root", "--admin", "--new-password-file", passwordFile]);
   await run(["user", "add", STORED_USER.name, "--new-password-file", passwordFile]);
   await run(["grant", STORED_USER.name, "inspect", "orders"]);

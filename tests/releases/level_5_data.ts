@@ -23,6 +23,7 @@ import {
   reaches,
   WITH_STEPS,
   withClient,
+  withCursors,
   withoutStack,
 } from "./stored_jobs.ts";
 
@@ -64,9 +65,12 @@ function importHandler(client) {
     if (job.id === "saves") {
       await job.step("announce", ({ send }) => send("imported", { rows: 1 }));
       const messages = [{ topic: "ledger", value: "row" }];
-      if (job.saved("page") === undefined) await job.save("page", 1, { messages });
+      const page = await withCursors(job, async () => {
+        if (job.saved("page") === undefined) await job.save("page", 1, { messages });
+        return job.saved("page");
+      });
       await job.sleepUntil("rest", Date.UTC(2080, 0));
-      return job.saved("page");
+      return page;
     }
     const hasDeadChild = job.id.endsWith("cancelled");
     const child = (hasDeadChild ? parts : unserved).child(1, { id: `child that ${job.id}` });

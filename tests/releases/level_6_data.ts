@@ -20,6 +20,7 @@ import {
   reaches,
   WITH_STEPS,
   withClient,
+  withCursors,
   withoutStack,
 } from "./stored_jobs.ts";
 
@@ -38,8 +39,11 @@ function addMails(client, ids: readonly string[]) {
 
 function orderHandler({ parts, bills }) {
   return async (job) => {
-    if (job.id === "repaired" && job.saved("page") === undefined) {
-      await job.save("page", 1, { messages: [{ topic: bills, value: 1 }] });
+    if (job.id === "repaired") {
+      await withCursors(job, async () => {
+        if (job.saved("page") !== undefined) return;
+        await job.save("page", 1, { messages: [{ topic: bills, value: 1 }] });
+      });
     }
     const child = parts.child(1, { id: `${job.id} part` });
     const [{ state }] = await job.children("parts", [child], { repairable: true });

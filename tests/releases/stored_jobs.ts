@@ -30,6 +30,11 @@ export async function reaches(job, state: string): Promise<void> {
   await eventually(`a job that is ${state}`, async () => (await job.status()).state === state);
 }
 
+/** The jobs of releases before 0.11.0 have used cursors outside steps, which later ones may not. */
+export function withCursors<Result>(job, use: () => Promise<Result>): Promise<Result> {
+  return job.version === 0 ? use() : job.step("cursors", use);
+}
+
 /** A stack trace would put the paths of this machine into the stored data. */
 export function withoutStack(error: Error): Error {
   return Object.assign(error, { stack: "no stack trace" });
