@@ -17,6 +17,7 @@ const SEEDS: Partial<Record<SystemName, Record<number, string>>> = {
     9827639: "a diverged late member went undetected until its group became quiescent",
   },
   kv: {
+    25: "a node crashed when it found corruption in an empty log without a checkpoint",
     161: "a checkpoint discarded entries in the middle of a batch",
     220: "no node answered lease-based reads after a failed leadership transfer",
     3000634: "restored old files went unnoticed if nothing had happened since the last start",

@@ -683,8 +683,9 @@ export class Checkpoints {
    */
   trimIfCovered(index: Index): boolean {
     const newest = this.list().findLast(({ last }) => last.index <= this.last.index);
-    const isCovered = this.options.compaction === "previous" && (newest?.last.index ?? 0) >= index;
-    if (isCovered) this.trimTo(newest!);
+    if (this.options.compaction !== "previous" || newest === undefined) return false;
+    const isCovered = newest.last.index >= index;
+    if (isCovered) this.trimTo(newest);
     return isCovered;
   }
 
