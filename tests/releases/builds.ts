@@ -51,6 +51,9 @@ export const LEVEL_8_RELEASE = "288c9256";
  */
 export const LEVEL_9_RELEASE = "925e062e";
 
+/** Release 0.11.0, whose servers support the feature levels up to 10. */
+export const LEVEL_10_RELEASE = "1a3e95da";
+
 /** All releases, oldest first. Each has a folder with its name in this directory. */
 export const RELEASES = [
   "2379b67",
@@ -63,6 +66,7 @@ export const RELEASES = [
   LEVEL_7_RELEASE,
   LEVEL_8_RELEASE,
   LEVEL_9_RELEASE,
+  LEVEL_10_RELEASE,
 ] as const;
 
 /** The release whose feature level this build still serves. */

@@ -1,22 +1,26 @@
-/** The keys of the `--json` output and the exit statuses of the previous release are unchanged. */
+/** The keys of the `--json` output and the exit statuses of the last release are unchanged. */
 
 import { assert, assertEquals } from "@std/assert";
 import { temporaryDirectory } from "../support/surroundings.ts";
 import { freePort, withHarness } from "../../tools/harness/harness.ts";
-import { buildCurrent, buildReleased, hasSources, PREVIOUS_COMMIT } from "./builds.ts";
+import {
+  buildCurrent,
+  buildReleased,
+  hasSources,
+  PREVIOUS_COMMIT,
+  PREVIOUS_RELEASE,
+} from "./builds.ts";
 import { PROCESS_COMMAND_LINE } from "./operating.ts";
 import { outcomesOf, processes } from "./outcomes.ts";
 import { Program } from "./program.ts";
 import { readRecord } from "./records.ts";
 
-/** The upgrade notes list these. */
+/** The upgrade notes list what this build has withdrawn from the release whose level it serves. */
 const WITHDRAWN = ["json cluster level: obstacle", "json group set: settings.earlyDelivery"];
-/** Only the managers of this release add partitions to an empty topic that holds ids. */
-const LIFTED_REFUSAL = "exit topic alter, ids are held: 1";
 
 const runner = await Program.load();
 
-Deno.test("commands print the same keys and exit with the same statuses as in the previous release", async () => {
+Deno.test("commands print the same keys and exit with the same statuses as in the last release", async () => {
   const build = await buildCurrent(temporaryDirectory(), "present");
   await withHarness(async (harness) => {
     const folder = harness.temporaryDirectory();
@@ -24,7 +28,7 @@ Deno.test("commands print the same keys and exit with the same statuses as in th
     const present = new Set(await outcomesOf(surroundings));
     const recorded = readRecord("outcomes");
     assert(recorded.length > 350);
-    assertEquals(recorded.filter((line) => !present.has(line)), [...WITHDRAWN, LIFTED_REFUSAL]);
+    assertEquals(recorded.filter((line) => !present.has(line)), []);
   }, build);
 });
 
@@ -41,7 +45,8 @@ Deno.test("commands also keep their keys and statuses against servers of the pre
     };
     const folder = harness.temporaryDirectory();
     const present = new Set(await outcomesOf({ runner: mixed, folder, freePort }));
-    const expected = readRecord("outcomes").filter((line) => !PROCESS_COMMAND_LINE.test(line));
+    const expected = readRecord("outcomes", PREVIOUS_RELEASE)
+      .filter((line) => !PROCESS_COMMAND_LINE.test(line));
     assertEquals(expected.filter((line) => !present.has(line)), WITHDRAWN);
   }, old);
 });

@@ -12,6 +12,7 @@ import * as present from "trilog/client";
 import { RUN_FILE } from "../../lib/consensus/storage/directory/layout.ts";
 import { eventually, freeAddress, jsonLines, ROOT } from "../../tools/harness/harness.ts";
 import {
+  LEVEL_10_RELEASE,
   LEVEL_2_RELEASE,
   LEVEL_3_RELEASE,
   LEVEL_4_RELEASE,
@@ -41,6 +42,7 @@ import {
 import { answersOfLevel8, assertLevel8Continues } from "./level_8_data.ts";
 import { answersOfLevel9, assertLevel9Continues } from "./level_9_data.ts";
 import { assertLibrarySnapshotOpens } from "./level_9_library.ts";
+import { answersOfLevel10, assertLevel10Continues } from "./level_10_data.ts";
 import { type Library, messagesOf } from "./messages.ts";
 import { Program } from "./program.ts";
 import { readRecord } from "./records.ts";
@@ -74,6 +76,8 @@ interface Answers {
   readonly level8?: Json;
   /** This is absent for releases before feature level 9. */
   readonly level9?: Json;
+  /** This is absent for releases before feature level 10. */
+  readonly level10?: Json;
   readonly bank: readonly Json[];
   readonly store: readonly Json[];
 }
@@ -504,6 +508,20 @@ function declareLevel9Tests(release: string): void {
   declareReplayTest(release, 9);
 }
 
+function declareLevel10Tests(release: string): void {
+  for (const source of ["level-10-clean", "level-10-hard", "level-10-backup"]) {
+    Deno.test(`the singleton jobs and queued signals in ${source} of ${release} finish`, async () => {
+      await withStored(release, async (folder, { level10 }) => {
+        const { address, run } = await openWithoutLogin(folder, source);
+        const answers = await eventually("the server", () => answersOfLevel10(run, address));
+        assertSame(answers as Json, level10!);
+        await assertLevel10Continues(address);
+      });
+    });
+  }
+  declareReplayTest(release, 10);
+}
+
 export function declareStoredDataTests(release: string): void {
   declareBasicDataTests(release);
   declareLaterLevelTests(release);
@@ -527,4 +545,5 @@ export function declareLaterLevelTests(release: string): void {
   if (releasesFrom(LEVEL_7_RELEASE).includes(release)) declareLevel7Tests(release);
   if (releasesFrom(LEVEL_8_RELEASE).includes(release)) declareLevel8Tests(release);
   if (releasesFrom(LEVEL_9_RELEASE).includes(release)) declareLevel9Tests(release);
+  if (releasesFrom(LEVEL_10_RELEASE).includes(release)) declareLevel10Tests(release);
 }

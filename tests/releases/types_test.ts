@@ -1,5 +1,5 @@
 /**
- * These tests compile a strict program of the previous release against this build. `typed_program.ts`
+ * These tests compile a strict program of the last release against this build. `typed_program.ts`
  * generates the program, and its opening comment says which changes they forbid.
  */
 
@@ -27,17 +27,6 @@ function callbackLines(program: string): string[] {
     .map((name) => `given<never[]>().map(given<${name}>());`);
 }
 
-/** The upgrade notes list these properties. */
-const WITHDRAWN = ["earlyDelivery"];
-/** The upgrade notes say that `restoreBackup` now requires `machine`. These lines omit it. */
-const WITHOUT_MACHINE = /^writes<raft_RestoreOptions(>\(\{ "name"|_machine>\(given<undefined>)/;
-
-/** Removes a property from the objects of a program, and drops the lines about its type. */
-function withoutProperty(lines: readonly string[], name: string): string[] {
-  const member = new RegExp(`"${name}"\\??: \\w+[;,]?`, "g");
-  return lines.filter((line) => !line.includes(`_${name}`)).map((line) => line.replace(member, ""));
-}
-
 /** Returns the compiler's errors. Each quotes a line of the program, which names the changed type. */
 async function compile(sources: string): Promise<string> {
   const cwd = temporaryDirectory();
@@ -53,8 +42,7 @@ async function compile(sources: string): Promise<string> {
     join(cwd, "deno.json"),
     JSON.stringify({ imports, compilerOptions: options }),
   );
-  const recorded = WITHDRAWN.reduce(withoutProperty, readRecord("types"))
-    .filter((line) => !WITHOUT_MACHINE.test(line));
+  const recorded = readRecord("types");
   const lines = [...recorded, ...callbackLines(recorded.join("\n"))];
   Deno.writeTextFileSync(join(cwd, "program.ts"), lines.join("\n"));
   const command = [Deno.execPath(), "check", "--quiet", "program.ts"];
@@ -70,7 +58,7 @@ function insert(file: string, find: string, text: string): Patch {
   return { file, find, put: `${find} ${text}` };
 }
 
-Deno.test("a strict program that uses all types of the previous release still compiles", async () => {
+Deno.test("a strict program that uses all types of the last release still compiles", async () => {
   const errors = await compile(ROOT);
   assert(errors === "", errors);
 });

@@ -10,24 +10,12 @@ import { surfaceOf } from "../releases/surface.ts";
 const ROOT = join(import.meta.dirname!, "../..");
 const present = new Set(await surfaceOf(ROOT));
 
-const WITHDRAWN = [
-  // The upgrade notes list these.
-  /^flag consume --on-(out-of-range|behind=error)/,
-  /^flag group set --(no-steps|no-workflow|(no-)?early-delivery) /,
-  /^export client JobGroupSettings\.earlyDelivery$/,
-  // The release marks these as internal.
-  /^export client (JobGroup\.register|LockOptions\.label)$/,
-  // The route tolerates this name, which has never had an effect, because its path has the topic.
-  /^http POST \S+\/take topic_name$/,
-];
-
 /** releases/stored_checks.ts checks the metrics. */
 function isThere(line: string): boolean {
-  return line.startsWith("metric ") || present.has(line) ||
-    WITHDRAWN.some((pattern) => pattern.test(line));
+  return line.startsWith("metric ") || present.has(line);
 }
 
-Deno.test(`the public interface of the previous release still exists`, () => {
+Deno.test(`the public interface of the last release still exists`, () => {
   const lines = readRecord("surface");
   assertEquals(lines.length > 600, true);
   assertEquals(lines.filter((line) => !isThere(line)), []);
