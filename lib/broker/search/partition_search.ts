@@ -3,7 +3,7 @@
  * ones without an index.
  */
 
-import { reportedLosses } from "../../protocol/topics/epoch_offsets.ts";
+import { isRestoreJump, reportedLosses } from "../../protocol/topics/epoch_offsets.ts";
 import { binarySearch } from "../../base/collections/binary_search.ts";
 import { type Clock, yieldToEventLoop } from "../../base/time/clock.ts";
 import { TrilogError } from "../../base/errors.ts";
@@ -145,9 +145,11 @@ class PartitionSearch {
   }
 
   private finish(): void {
-    const { startOffset } = this.partition;
-    const reachesStart = this.request.history === null || this.lowest <= startOffset;
-    if (reachesStart) this.noteAbsent(0, Math.min(startOffset, this.position));
+    const { startOffset, gaps } = this.partition;
+    // A history that was created after a restore begins at a jump, and has lost nothing before it.
+    const isWhole = isRestoreJump({ from: 0, to: startOffset }, gaps.restoredTo);
+    const isCutOff = this.request.history === null || (this.lowest <= startOffset && !isWhole);
+    if (isCutOff) this.noteAbsent(0, Math.min(startOffset, this.position));
     this.position = 0;
   }
 
