@@ -145,5 +145,4 @@ export async function compareWithCelery(
       (median(rates[0]) / median(rates[at])).toFixed(1),
     ]),
   );
-  console.log("The target is five times Celery's rate.");
 }
