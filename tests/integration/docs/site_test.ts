@@ -64,7 +64,7 @@ const AT_EVERY_WIDTH: Readonly<Record<string, Check>> = {
     );
     await reader.assertLanguage("Go");
     await reader.page.locator(".VPDoc .pager-link.prev").click();
-    await reader.assertHeading("The lab");
+    await reader.assertHeading("Managers and brokers");
     await reader.page.goBack();
     await reader.assertLanguage("Go");
     // This page has no examples in Go.
@@ -107,8 +107,8 @@ const ON_A_DESKTOP: Readonly<Record<string, Check>> = {
   },
 
   async "a link to a source file shows that file"(reader) {
-    await reader.visit("orders/");
-    await reader.page.getByRole("link", { name: "worker.ts" }).click();
+    await reader.visit("recipes.html");
+    await reader.page.getByRole("link", { name: "A workflow", exact: true }).click();
     await reader.assertHeading("docs/orders/worker.ts");
     assertStringIncludes(await reader.page.innerText("pre"), 'from "trilog"');
   },

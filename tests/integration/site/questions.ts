@@ -27,5 +27,5 @@ export const QUESTIONS: Readonly<Record<string, readonly string[]>> = {
   "The disk is full, what do I do?": [
     "operations/troubleshooting.html#a-disk-is-full",
   ],
-  "How do I run it in Docker?": ["repository/deploy/index.html"],
+  "How do I run it in Docker?": ["production.html#run-it-in-docker-or-kubernetes"],
 };
