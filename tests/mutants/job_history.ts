@@ -23,8 +23,8 @@ export const jobHistoryMutants: readonly Mutant[] = [
       "this.options.machine.results.of(group.name)?.hasUnfinishedHistory || " +
       "this.early.isOnHold(group.name) || this.steps",
     breaks: "No job starts while the history's topic takes no entries.",
-    killers: [PLANS],
-    filter: "stalled-history-withholds-jobs",
+    killers: ["tests/coordinator/jobs/history/copying_test.ts"],
+    filter: "jobs start while",
   },
   {
     name: "read-misses-deferred-entries",

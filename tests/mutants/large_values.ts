@@ -14,6 +14,8 @@ const FAULTS: readonly (Omit<Mutant, "killers"> & Partial<Mutant>)[] = [
     find: "Math.min(floor, Number.MAX_SAFE_INTEGER));",
     put: "Math.min(floor, Number.MAX_SAFE_INTEGER)) + 1;",
     breaks: "Retention deletes a segment whose last chunk belongs to a value that is in use.",
+    killers: ["tests/coordinator/workflows/value_holds_test.ts"],
+    filter: "retention ends before",
   },
   {
     name: "moved-value-changes-its-place",

@@ -63,6 +63,15 @@ Deno.test("a second signal is stored once, although its first attempt arrives af
     await worker.stop();
   }));
 
+Deno.test("a wake signal whose delayed attempt may still be stored is not reported as a duplicate", () =>
+  scenario(async ({ client }) => {
+    const job = await client.queue("q").add(0);
+    assertEquals([await job.signal("trilog-wake"), await job.signal("trilog-wake")], [true, false]);
+    const deliver = delayNextSignal(client);
+    await failure(job.signal("trilog-wake"), "outcome_unknown");
+    await deliver();
+  }));
+
 Deno.test("a signal whose delayed attempt may still find its job has an unknown outcome", () =>
   scenario(async ({ client }) => {
     const queue = client.queue("q", { steps: true });

@@ -11,6 +11,11 @@ import { aroundRequests } from "./backup_world.ts";
 import { MIB, pageOf } from "./large_values.ts";
 import { QUIET } from "./releases.ts";
 
+Deno.test("retention ends before the first chunk that a step refers to or an upload holds", () => {
+  const records = { withLargeValues: () => [{ steps: [{ largeValue: { bounds: [7, 9] } }] }] };
+  assertEquals([5, Infinity].map((floor) => firstUsedOffset(records, { floor })), [5, 7]);
+});
+
 Deno.test("the hold of a failed entry lasts until a later entry has been committed", async () => {
   const [records, holds] = [new RecordTable(), new ValueHolds()];
   const keptAfter = async (entry: Promise<unknown>, use: (entry: Promise<unknown>) => void) => {

@@ -125,6 +125,21 @@ Deno.test("retention keeps the messages of a stalled history for ten minutes, an
   assertEquals([entries.length, gaps.map(({ reason }) => reason)], [1, ["stalled"]]);
 });
 
+Deno.test("jobs start while their history takes no entries", () =>
+  scenario(async ({ world, client, wait }) => {
+    const queue = client.queue("q");
+    await runAll(queue, ["first"]);
+    await awaitHistory(client, hasEntries(1));
+    refuseAppends(world, "q.history");
+    await runAll(queue, ["second"]);
+    await wait(15_000);
+    const job = await queue.add("third");
+    const worker = queue.process(() => {});
+    await wait(2_000);
+    assertEquals((await job.status()).state, "done");
+    await worker.stop();
+  }));
+
 Deno.test("a pass appends an entry without its input only if no other leader has copied it", () =>
   scenario(async ({ world, client, wait }) => {
     const queue = client.queue("q", { history: true });
