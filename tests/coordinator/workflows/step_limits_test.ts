@@ -417,7 +417,11 @@ Deno.test("parents that fill the job table get their children, and their backlog
 Deno.test("a child behind a full table starts when its parent's records withhold that table's jobs", () =>
   limited(async ({ client, wait }) => {
     const [queue, parts] = ["a", NEIGHBOUR].map((name) => client.queue(name, { steps: true }));
-    for (let number = 0; number < 6; number += 1) {
+    // Only a group that has a record of its own is withheld.
+    const firstWorker = parts.process((job) => job.waitFor("never"));
+    await untilState(await parts.add("waits"), "suspended");
+    await firstWorker.stop();
+    for (let number = 0; number < 5; number += 1) {
       await parts.add(number, { priority: number % 2 === 0 ? "high" : "low" });
       await parts.counts();
     }
