@@ -19,22 +19,42 @@ import { Program } from "./program.ts";
 
 const SAMPLE = [RELEASES[0], LEVEL_1_RELEASE, LEVEL_8_RELEASE];
 const TAIL = "never-acknowledged";
+const TAIL_TIMEOUT_MS = 10_000;
+const ATTEMPTS = 4;
+
+class MissingTail extends Error {}
+
+/**
+ * A leader without a follower soon steps down. On a busy machine it may do so before the tail has
+ * arrived, and the test then begins again, before this build has opened anything.
+ */
+async function untilStaged(test): Promise<void> {
+  for (let attempt = 1; true; attempt += 1) {
+    try {
+      return await test();
+    } catch (thrown) {
+      if (!(thrown instanceof MissingTail) || attempt === ATTEMPTS) throw thrown;
+    }
+  }
+}
 
 /** The harness starts the release, and `present` runs a command of this build until it succeeds. */
 function withRelease(release, test) {
   return async () => {
     const released = await buildReleased(temporaryDirectory(), release);
-    await withHarness(async (harness) => {
-      const program = await Program.load();
-      harness.defer(() => program.stop());
-      const present = async (words, input = "") =>
-        (await eventually(words.join(" "), async () => {
-          const ran = await program.run(words, input);
-          assertEquals(ran.code, 0, ran.stderr);
-          return ran;
-        })).stdout;
-      await test(harness, program, present);
-    }, released);
+    await untilStaged(() =>
+      withHarness(async (harness) => {
+        const program = await Program.load();
+        harness.defer(() => program.stop());
+        const present = async (words, input = "") =>
+          (await eventually(words.join(" "), async () => {
+            const ran = await program.run(words, input);
+            assertEquals(ran.code, 0, ran.stderr);
+            return ran;
+          })).stdout;
+        await test(harness, program, present);
+      }, released)
+    );
   };
 }
 
@@ -42,7 +62,10 @@ function withRelease(release, test) {
 function awaitTail(directory) {
   const hasTail = ({ path }) => new TextDecoder().decode(Deno.readFileSync(path)).includes(TAIL);
   const options = { includeDirs: false, skip: [/(spare|reserve)$/] };
-  return eventually("the uncommitted tail", () => walkSync(directory, options).some(hasTail));
+  const isWritten = () => walkSync(directory, options).some(hasTail);
+  return eventually("the uncommitted tail", isWritten, TAIL_TIMEOUT_MS).catch(({ message }) => {
+    throw new MissingTail(message);
+  });
 }
 
 async function startQueue(harness, topic) {
