@@ -93,6 +93,11 @@ export const PAGE_DIFFERENCES: readonly PageDifference[] = [
     "all offsets from 1,... on",
     "offsets 1,000 to 1,...",
   ], [72, "001,...,", "002,000,"]),
+  ...outputs("operations/troubleshooting", "A printed restart command", [
+    16,
+    "server --listen",
+    "server --id s3 --listen",
+  ]),
   ...outputs("store/nodes", "The revisions of a new", [
     46,
     '"revision":1,',
