@@ -6,7 +6,9 @@
 import { TrilogError } from "../../base/errors.ts";
 import { limits } from "../../base/limits.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
+import { randomIdentity } from "../../base/system_random.ts";
 import type { AnyApplication } from "../../apps/replicated_app/application.ts";
+import type { AppClientOptions } from "../../apps/replicated_app/client.ts";
 import { helpLines } from "../../apps/replicated_app/common.ts";
 import type { Language } from "../../apps/replicated_app/language.ts";
 import type { RpcClient } from "../../consensus/net/rpc_client.ts";
@@ -19,7 +21,7 @@ import { newCaller } from "../credentials/caller.ts";
 import type { SecretFlags } from "../credentials/secrets.ts";
 import type { TlsFlags } from "../credentials/tls_files.ts";
 import { RecordFile, recordFlag } from "./deno_record_file.ts";
-import type { TerminalSession } from "./terminal_session.ts";
+import { giveUpSignal, type TerminalSession } from "./terminal_session.ts";
 
 /** The flags that apply only to a node, in addition to the flags of every server. */
 export const nodeOnlyFlags = {
@@ -137,6 +139,15 @@ export class AppCommand {
   checkTimeout({ flags: { timeout } }: AppContext, shortestMs: number): void {
     if (timeout >= shortestMs) return;
     throw this.usage(`--timeout must be at least ${formatDuration(shortestMs)}`);
+  }
+
+  clientOptionsOf(context: AppContext, leaseMs?: number): Omit<AppClientOptions, "backend"> {
+    return {
+      clock: systemClock,
+      unique: randomIdentity,
+      timeoutMs: this.timeoutOf(context, leaseMs),
+      signal: giveUpSignal(context),
+    };
   }
 
   /** Returns the timeout for a command that is sent now. Its default outlasts a failover. */

@@ -4,7 +4,6 @@
  */
 
 import { systemClock } from "../../base/time/system_clock.ts";
-import { randomIdentity } from "../../base/system_random.ts";
 import { AtmClient, bankRepl, language, MIN_TIMEOUT_MS } from "../../apps/bank/client.ts";
 import type { OwnNode } from "../../apps/replicated_app/isolation_commands.ts";
 import { type Backend, RemoteBackend } from "../../consensus/node/backends.ts";
@@ -15,11 +14,7 @@ import { AppCommand, appFlags, nodeOnlyFlags } from "../apps/app_command.ts";
 import type { RecordFile } from "../apps/deno_record_file.ts";
 import { withOutageAdvice } from "../apps/outage_advice.ts";
 import { RecordedAtmClient } from "../apps/recorded_clients.ts";
-import {
-  giveUpSignal,
-  TerminalSession,
-  type TerminalSessionOptions,
-} from "../apps/terminal_session.ts";
+import { TerminalSession, type TerminalSessionOptions } from "../apps/terminal_session.ts";
 import { localNodes } from "../server/node_defaults.ts";
 
 const START_ADVICE = "without --connect, this is a client of the ATMs a1, a2 and a3 on this " +
@@ -70,15 +65,7 @@ export function replOf(
   history: RecordFile | null,
   ownNode?: OwnNode,
 ): Repl {
-  const timeoutMs = atm.timeoutOf(context);
-  const options = {
-    backend,
-    clock: systemClock,
-    unique: randomIdentity,
-    timeoutMs,
-    ownNode,
-    signal: giveUpSignal(context),
-  };
+  const options = { ...atm.clientOptionsOf(context), backend, ownNode };
   return bankRepl(
     history === null ? new AtmClient(options) : new RecordedAtmClient(options, history),
   );

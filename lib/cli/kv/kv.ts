@@ -11,7 +11,6 @@ import { formatChange } from "../../apps/kv/commands/watch.ts";
 import type { OwnNode } from "../../apps/replicated_app/isolation_commands.ts";
 import { limits } from "../../base/limits.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
-import { randomIdentity } from "../../base/system_random.ts";
 import { MIN_CALL_MS } from "../../consensus/node/attempts.ts";
 import type { Context } from "../../terminal/command.ts";
 import { bootstrapFlags } from "../../terminal/common_flags.ts";
@@ -22,11 +21,7 @@ import { RecordFile } from "../apps/deno_record_file.ts";
 import { withOutageAdvice } from "../apps/outage_advice.ts";
 import { localNodes } from "../server/node_defaults.ts";
 import { RecordedKvClient } from "../apps/recorded_clients.ts";
-import {
-  giveUpSignal,
-  TerminalSession,
-  type TerminalSessionOptions,
-} from "../apps/terminal_session.ts";
+import { TerminalSession, type TerminalSessionOptions } from "../apps/terminal_session.ts";
 import { printError } from "../../terminal/terminal.ts";
 
 /**
@@ -165,15 +160,7 @@ export function replOf(
   ownNode?: OwnNode,
 ): Repl {
   const { flags: { base64 }, json, terminal, signal } = context;
-  const timeoutMs = kv.timeoutOf(context, context.flags.lease);
-  const options = {
-    backend,
-    clock: systemClock,
-    unique: randomIdentity,
-    timeoutMs,
-    ownNode,
-    signal: giveUpSignal(context),
-  };
+  const options = { ...kv.clientOptionsOf(context, context.flags.lease), backend, ownNode };
   return kvRepl({
     client: history === null ? new KvClient(options) : new RecordedKvClient(options, history),
     base64,
