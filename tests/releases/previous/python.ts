@@ -1,7 +1,7 @@
 /**
  * This module runs those Python tests of the release that use it as applications do, with real
- * processes. Its other tests assert private names, and defaults that the upgrade notes list as
- * changed. The tests run like a page, in a network of their own.
+ * processes. Its other files are left out, because some of their tests assert private names, or wait
+ * for ever for the behaviour of an old default. The tests run like a page, in a network of their own.
  */
 
 import { canRun, runScript } from "../../integration/docs/run.ts";

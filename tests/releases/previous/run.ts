@@ -2,8 +2,8 @@
  * This script (`deno task suite previous-release`) runs the manual and some Python tests of the
  * previous release against this build, with the libraries of that release and with the current ones.
  * It also compiles the TypeScript programs of that manual strictly, with the current types.
- * It fails on a difference that `page_differences.ts` does not list, and
- * on a listed one that does not occur. Arguments select a part, the libraries, pages or test files:
+ * It fails on a difference that `page_differences.ts` does not list, and on a listed one that does
+ * not occur. Arguments select a part, the libraries, pages or test files:
  *
  *     deno task suite previous-release manual old
  *     deno task suite previous-release types
