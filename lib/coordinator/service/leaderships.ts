@@ -248,8 +248,8 @@ export class Leaderships {
         return compactionOf(byName.get(topic)?.options ?? []) !== null;
       },
       backdatedCommands: (step) => backdatedCommands(replica, step),
-      propose: async (command) => {
-        const { id, response } = await replica.propose(command);
+      propose: async (command, timeMs) => {
+        const { id, response } = await replica.propose(command, timeMs);
         return { index: id.index, response };
       },
     });

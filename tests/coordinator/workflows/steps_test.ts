@@ -1,6 +1,8 @@
 /** These tests check steps, cursors, sleeps and signals through the queue object. */
 
 import { assert, assertEquals } from "@std/assert";
+import { COORDINATOR_TOPIC } from "../../../lib/protocol/mod.ts";
+import { coordinatorPartitionOf } from "../../../lib/client/connection/coordinators.ts";
 import { failure, scenario } from "../jobs/results/scenario.ts";
 import { messagesIn, untilState } from "./observations.ts";
 import { addWithoutVersion, switchStepsOff } from "./earlier_release.ts";
@@ -78,6 +80,27 @@ Deno.test("a sleeping job holds no worker, costs no attempt, and neither expires
     await wait(10_000);
     assertEquals((await long.status()).state, "suspended");
     assertEquals(await long.result(), 1);
+    await worker.stop();
+  }));
+
+Deno.test("a wait suspends its job even if it is shorter than the round that stores it", () =>
+  scenario(async ({ client, coordinatorOf }) => {
+    const queue = client.queue("q");
+    await queue.counts();
+    const { broker } = coordinatorOf("q");
+    const { replica } = broker.servedReplica(COORDINATOR_TOPIC, coordinatorPartitionOf("q"));
+    // Simulated code takes no time, so every reading of the clock advances it instead.
+    const logTimeMs = replica.logTimeMs.bind(replica);
+    let spentMs = 0;
+    replica.logTimeMs = () => logTimeMs() + (spentMs += 5);
+    let runs = 0;
+    const worker = queue.process(async (job) => {
+      runs += 1;
+      await job.sleep("nap", 1);
+      await job.waitFor("paid", { timeoutMs: 1 });
+    });
+    await (await queue.add(1)).result();
+    assertEquals(runs, 3);
     await worker.stop();
   }));
 
