@@ -242,7 +242,7 @@ export interface JobGroupSettings {
   readonly keepDeadMs: number;
   /**
    * How long the results of jobs are stored. A new queue has an hour, and any other group has 0. With
-   * 0, no values are stored. A history needs at least ten minutes.
+   * 0, no values are stored, and those that were are deleted. A history needs at least ten minutes.
    */
   readonly keepResultsMs: number;
   /**

@@ -29,7 +29,8 @@ const NO_WARNINGS = { onWarning() {} };
 const PROBE: Proposal = {
   votes: 1,
   voteMs: 0,
-  patienceMs: 60_000,
+  // The operator may set a retention of one minute, which must outlast the wait.
+  patienceMs: 30_000,
   remindMs: 0,
   children: 0,
   hasDeadChild: false,

@@ -37,8 +37,17 @@ export class SqsRun implements RunningWorkload {
 
   async setUp(): Promise<void> {
     const { queue, deadLetters, consumers, attributes: { retentionMs } } = this.settings;
+    const create = async (name: string) => {
+      const call = await this.queues.create(this.session, name);
+      // If another workload already reads the topic, only the operator may set its retention.
+      if (call.error?.message.startsWith("InvalidAttributeValue")) {
+        const least = Math.max(MIN_RETENTION_MS, retentionMs);
+        await this.queues.setAttributes(this.session, { retentionMs: least }, true);
+      }
+      return call;
+    };
     for (const name of [deadLetters, queue]) {
-      await this.world.untilDone(() => this.queues.create(this.session, name), RETRY_DELAY_MS);
+      await this.world.untilDone(() => create(name), RETRY_DELAY_MS);
     }
     if (retentionMs < MIN_RETENTION_MS) {
       await this.queues.setAttributes(this.session, { retentionMs });
