@@ -226,6 +226,21 @@ Deno.test("a new identity at another address waits for the takeover timeout, eve
   await register();
 });
 
+Deno.test("a new identity waits until another broker at its address is declared dead", async () => {
+  using managers = await managersWith(3);
+  const atAddressOfB3 = (id, replicaId?) => () =>
+    managers.ask(registerBrokerMethod, { ...registration(id, replicaId), address: "b3:9101" });
+  const [renamed, named] = [atAddressOfB3("b4"), atAddressOfB3("b3", "r-new")];
+  await rejectsWith("unavailable", renamed, "start it with --id b3");
+  await managers.advance(15 * second);
+  await renamed();
+  await rejectsWith("unavailable", named, "broker b4 has the address b3:9101");
+  await managers.advance(15 * second);
+  await named();
+  // Servers that have exchanged their addresses do not wait for each other.
+  await atAddressOfB3("b1")();
+});
+
 Deno.test("a reported leader is in every manager's metadata, and sizes in the leader's status", async () => {
   using managers = await managersWith(3);
   await managers.createTopic("logs");

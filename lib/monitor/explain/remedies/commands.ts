@@ -21,7 +21,8 @@ export function clientCommand(
   { managers }: Pick<ClusterStatus, "managers">,
   args: string,
 ): string {
-  return `trilog ${args} --bootstrap ${managers.map(({ address }) => address).join()}`;
+  const addresses = new Set(managers.map(({ address }) => address));
+  return `trilog ${args} --bootstrap ${[...addresses].join()}`;
 }
 
 /** What is known about how the servers were started. */
