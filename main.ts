@@ -6,7 +6,7 @@
 import { COMMAND_PURPOSES } from "./cmd/shared/purposes.ts";
 import { VERSION_TEXT } from "./lib/base/version.ts";
 import { raiseOpenFileLimit } from "./lib/base/platform/deno_open_files.ts";
-import { postponeNextTick } from "./lib/base/time/system_clock.ts";
+import { postponeNextTick, systemClock } from "./lib/base/time/system_clock.ts";
 import { keepOnlyPermissions } from "./lib/terminal/deno_permissions.ts";
 import { DenoSignals } from "./lib/terminal/deno_signals.ts";
 import { denoTerminal } from "./lib/terminal/deno_terminal.ts";
@@ -65,7 +65,7 @@ if (import.meta.main) {
     commands,
     purposes: COMMAND_PURPOSES,
     terminal: denoTerminal(),
-    onStart: (interruption) => watchSignals(interruption, signals),
+    onStart: (interruption) => watchSignals(interruption, signals, systemClock),
     keepOnlyPermissions,
   });
   await signals.end(status);

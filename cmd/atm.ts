@@ -34,7 +34,7 @@ export const command = defineCommand({
   words: "run this one command instead of reading commands from stdin; put -- " +
     "before a word that looks like a flag",
   needsNoDashes: true,
-  interruption: "server",
+  interruption: (given) => startsNode(given) ? "server" : "graceful",
   async run(context) {
     if (!startsNode(context)) return await runAtmTerminal(context);
     // The server modules are loaded only here, which halves the startup time of a client.

@@ -11,6 +11,7 @@ import {
   flags,
   runClient,
   runClusterClient,
+  startsNode,
 } from "../lib/cli/kv/kv.ts";
 import { withValueFile } from "../lib/cli/kv/deno_value_file.ts";
 import { defineCommand } from "../lib/terminal/command.ts";
@@ -49,7 +50,7 @@ export const command = defineCommand({
   words: "run this one command instead of reading commands from stdin; put -- " +
     "before a word that looks like a flag",
   needsNoDashes: true,
-  interruption: "server",
+  interruption: (given) => startsNode(given) ? "server" : "graceful",
   async run(given) {
     const context = await withValueFile(given);
     const bootstrap = clusterOf(context);

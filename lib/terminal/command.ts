@@ -79,7 +79,7 @@ export type OutputContext = Pick<Context, "json" | "terminal" | "signal">;
  *   command returns.
  * - `custom`: the command installs its own signal handlers.
  *
- * In all other modes, a second Ctrl-C ends the process with status 130.
+ * In all other modes, a second Ctrl-C ends the process with status 130, within a second.
  */
 export type Interruption = "immediate" | "graceful" | "server" | "custom";
 
@@ -100,7 +100,8 @@ export interface CommandSpec<F extends Flags, P extends Positionals> {
   readonly words?: string;
   /** Whether `--` may be omitted. The words are then mixed with the flags of the command. */
   readonly needsNoDashes?: boolean;
-  readonly interruption?: Interruption;
+  /** A command that runs either a node or a client chooses by its flags. */
+  readonly interruption?: Interruption | ((given: Pick<Context, "rawFlags">) => Interruption);
   /** The permissions that the command keeps. The others are revoked before it runs. */
   readonly permissions?: readonly Permission[];
   /** A command with subcommands has no `run`. */

@@ -3,6 +3,8 @@
  * and the exit function, so that tests can replace them.
  */
 
+import { delayedSignal } from "../base/async/abort.ts";
+import type { Clock } from "../base/time/clock.ts";
 import type { Interruption } from "./command.ts";
 import { exitStatus } from "./program.ts";
 
@@ -39,17 +41,30 @@ const STATUSES: Readonly<Record<TerminationSignal, number>> = {
 };
 
 /**
- * Installs the signal handlers for an {@link Interruption} mode, and returns the abort signal that
- * the command watches. The abort reason is the exit status. A second Ctrl-C ends the process at
- * once, even if the command cannot finish. If the command is not a server, a second SIGTERM or
- * SIGHUP also ends the process at once.
+ * A second signal ends the process no sooner than this after the first. Users press Ctrl-C twice,
+ * and a command needs that time to report the requests whose outcome it does not know.
  */
-export function watchSignals(interruption: Interruption, source: SignalSource): AbortSignal {
+export const REPORT_MS = 750;
+
+/**
+ * Installs the signal handlers for an {@link Interruption} mode, and returns the abort signal that
+ * the command watches. The abort reason is the exit status. A second Ctrl-C ends the process, even
+ * if the command cannot finish. If the command is not a server, so does a second SIGTERM or SIGHUP.
+ */
+export function watchSignals(
+  interruption: Interruption,
+  source: SignalSource,
+  clock: Clock,
+): AbortSignal {
   const controller = new AbortController();
-  const listen = (signal: TerminationSignal, exitsImmediately: () => boolean) =>
+  const reported = delayedSignal(clock, controller.signal, REPORT_MS);
+  const listen = (signal: TerminationSignal, exits: () => boolean) =>
     source.listen(signal, () => {
-      if (exitsImmediately()) source.exit(STATUSES[signal]);
-      else controller.abort(STATUSES[signal]);
+      const exit = () => source.exit(STATUSES[signal]);
+      if (!exits()) controller.abort(STATUSES[signal]);
+      else if (controller.signal.aborted && !reported.aborted) {
+        reported.addEventListener("abort", exit);
+      } else exit();
     });
   if (!source.hasTerminal) source.listen("SIGHUP", () => {});
   if (interruption === "custom") return controller.signal;

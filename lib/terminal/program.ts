@@ -135,7 +135,8 @@ async function dispatch(
   }
   if (command.run === undefined) throw usageError(`Cannot run ${path.join(" ")}: see --help`);
   options.keepOnlyPermissions?.(command.permissions ?? []);
-  const interruption = command.interruption ?? "immediate";
+  const { interruption: declared = "immediate" } = command;
+  const interruption = typeof declared === "string" ? declared : declared(parsed);
   const signal = options.onStart(interruption);
   const commands = () => loadAll(options.commands);
   const terminal = withEscapedLines(options.terminal, parsed.json);

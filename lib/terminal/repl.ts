@@ -38,6 +38,8 @@ export interface ReplTerminal {
   /** Prints one result, which is passed without its final newline. */
   readonly print: (result: string | Uint8Array) => Promise<void> | void;
   readonly layout: Layout;
+  /** Is called before a result is printed, with the number of its line. */
+  readonly onReply?: (reply: Reply, line: number) => void;
 }
 
 /**
@@ -46,9 +48,12 @@ export interface ReplTerminal {
  */
 export async function serveRepl(repl: Repl, terminal: ReplTerminal): Promise<boolean> {
   let allSucceeded = true;
+  let number = 0;
   for await (const line of terminal.lines) {
+    number += 1;
     const reply = line instanceof TrilogError ? repl.unreadable(line) : await repl.line(line);
     if (reply === null) continue;
+    terminal.onReply?.(reply, number);
     const output = reply.show(terminal.layout);
     if (output !== null) await terminal.print(output);
     if (reply.code !== null) allSucceeded = false;

@@ -59,3 +59,17 @@ Deno.test("after a signal, the command in flight is printed and no other starts"
     assertEquals(terminal.stdout, "one\n");
   }
 });
+
+Deno.test("an interrupted script names its last line and that line's failure, even without a reader", async () => {
+  for (const closesAfterBytes of [Infinity, "one\n".length]) {
+    const controller = new AbortController();
+    const options = { isTerminal: false, input: ["one\ntwo\nthree\n"], closesAfterBytes };
+    const { terminal, session } = prompt(options, controller.signal);
+    const line = (text: string) => {
+      if (text === "two") controller.abort();
+      return refusing(text).line(text);
+    };
+    await Promise.allSettled([session.serve({ ...refusing("no"), line })]);
+    assertEquals(terminal.stderr, "two\ntrilog: stopped after running line 2 of the input\n");
+  }
+});

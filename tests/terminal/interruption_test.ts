@@ -2,7 +2,11 @@
 
 import { assertEquals } from "@std/assert";
 import type { Interruption } from "../../lib/terminal/command.ts";
-import { type TerminationSignal, watchSignals } from "../../lib/terminal/interruption.ts";
+import {
+  REPORT_MS,
+  type TerminationSignal,
+  watchSignals,
+} from "../../lib/terminal/interruption.ts";
 
 /** Returns the effect on a command of receiving these signals in order. */
 function outcome(
@@ -13,13 +17,17 @@ function outcome(
 ) {
   const listeners = new Map<string, () => void>();
   const exits: number[] = [];
+  const timers = [];
   const signal = watchSignals(interruption, {
     listen: (name, run) => listeners.set(name, run),
     exit: (status) => exits.push(status),
     hasTerminal,
     isFirstProcess,
-  });
-  for (const name of signals) listeners.get(name)?.();
+  }, { after: (_, run) => timers.push(run) });
+  for (const name of signals) {
+    listeners.get(name)?.();
+    for (const run of timers.splice(0)) run();
+  }
   const status = signal.aborted ? signal.reason : null;
   return { listens: [...listeners.keys()], status, exits };
 }
@@ -50,6 +58,19 @@ Deno.test("Ctrl-C and SIGTERM let a server finish; only a second Ctrl-C ends it"
   assertEquals(outcome("server", ["SIGINT"]), { listens, status: 130, exits: [] });
   assertEquals(outcome("server", ["SIGTERM", "SIGTERM"]).exits, []);
   assertEquals(outcome("server", ["SIGTERM", "SIGINT"]).exits, [130]);
+});
+
+Deno.test("a quick second Ctrl-C ends the process only once its command has had time to report", () => {
+  for (const interruption of ["graceful", "server"]) {
+    const [listeners, exits, timers] = [new Map(), [], []];
+    const source = { listen: listeners.set.bind(listeners), exit: (status) => exits.push(status) };
+    watchSignals(interruption, source, { after: (ms, run) => timers.push({ ms, run }) });
+    listeners.get("SIGINT")();
+    listeners.get("SIGINT")();
+    assertEquals([exits, timers.map(({ ms }) => ms)], [[], [REPORT_MS]]);
+    timers[0].run();
+    assertEquals(exits, [130]);
+  }
 });
 
 Deno.test("a process started with nohup outlives its terminal", () => {

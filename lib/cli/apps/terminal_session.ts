@@ -10,12 +10,13 @@ import { printable } from "../../base/text/visible.ts";
 import { systemClock } from "../../base/time/system_clock.ts";
 import type { Context } from "../../terminal/command.ts";
 import { HistoryFile, historyPath } from "../../terminal/deno_history_file.ts";
-import { type Layout, type Repl, serveRepl } from "../../terminal/repl.ts";
+import { type Layout, type Repl, type Reply, serveRepl } from "../../terminal/repl.ts";
 import { escapedOutput } from "../../terminal/escaping.ts";
+import { REPORT_MS } from "../../terminal/interruption.ts";
 import { LineReader } from "../../terminal/line_reader.ts";
 import { readTextLines, type TextLineOptions } from "../../terminal/lines.ts";
 import { exitStatus, exitStatusOf } from "../../terminal/program.ts";
-import { printError, type Terminal } from "../../terminal/terminal.ts";
+import { OutputClosed, printError, type Terminal } from "../../terminal/terminal.ts";
 
 export interface TerminalSessionOptions {
   /** The text before `>`, or a function that returns it for each line. */
@@ -35,8 +36,8 @@ export interface TerminalSessionOptions {
 
 const NEWLINE = utf8("\n");
 
-/** The time that a command in flight still has. It is short, because a second Ctrl-C exits. */
-const FINISH_MS = 500;
+/** The time that a command in flight still has. Its report must precede a second Ctrl-C's exit. */
+const FINISH_MS = REPORT_MS - 250;
 /** A reader that has stopped reading the output must not keep the process alive. */
 const PRINT_MS = 2_000;
 
@@ -51,6 +52,8 @@ export class TerminalSession {
   private reader: LineReader | null = null;
   private readonly terminal: Terminal;
   private interrupted = false;
+  /** The last command that has run, with its line unless it is the command of the arguments. */
+  private last: { readonly reply: Reply; readonly line: number | null } | null = null;
 
   constructor(
     private readonly context: Pick<Context, "terminal" | "words" | "json" | "signal">,
@@ -74,12 +77,30 @@ export class TerminalSession {
     const { interruptedStatus } = this.options;
     if (signal.aborted) return interruptedStatus;
     const served = words.length > 0 ? this.runOne(repl, words) : this.runLines(repl);
-    const status = await unlessAborted(
-      served,
-      delayedSignal(systemClock, signal, FINISH_MS + PRINT_MS),
-    ) ?? exitStatus.failed;
+    const timeout = delayedSignal(systemClock, signal, FINISH_MS + PRINT_MS);
+    const status = await unlessAborted(served, timeout).catch((thrown) => {
+      if (thrown instanceof OutputClosed) this.reportLast();
+      throw thrown;
+    }) ?? exitStatus.failed;
+    if (!signal.aborted) return status;
+    this.reportLast();
     // A node stops cleanly at a signal, but must not report success for a command that has failed.
-    return signal.aborted ? interruptedStatus || status : status;
+    return interruptedStatus || status;
+  }
+
+  /**
+   * Ctrl-C also ends the reader of a pipe, which then loses the last results. The user must still
+   * learn whether a command may have taken effect, and where to resume a script.
+   */
+  private reportLast(): void {
+    const { terminal, last } = this;
+    if (last === null) return;
+    const { reply, line } = last;
+    const isScript = line !== null && !terminal.stdinIsTerminal;
+    const wasShown = terminal.stdoutIsTerminal || (line === null && !this.context.json);
+    const failure = reply.code === null || wasShown ? null : reply.show("line");
+    if (typeof failure === "string") printError(terminal, failure);
+    if (isScript) printError(terminal, `trilog: stopped after running line ${line} of the input`);
   }
 
   private async runLines(repl: Repl): Promise<number> {
@@ -88,7 +109,8 @@ export class TerminalSession {
     const layout: Layout = json ? "json" : interactive ? "lines" : "line";
     const lines = interactive ? this.typedLines() : this.pipedLines();
     const print = (result: string | Uint8Array) => this.print(result);
-    const succeeded = await serveRepl(repl, { lines, print, layout });
+    const onReply = (reply: Reply, line: number) => void (this.last = { reply, line });
+    const succeeded = await serveRepl(repl, { lines, print, layout, onReply });
     if (this.interrupted) return this.options.interruptedStatus;
     return succeeded || interactive ? exitStatus.done : exitStatus.failed;
   }
@@ -96,6 +118,7 @@ export class TerminalSession {
   /** Runs a single command. The exit status depends on the kind of error, if any. */
   private async runOne(repl: Repl, words: readonly string[]): Promise<number> {
     const reply = await repl.words(words);
+    this.last = { reply, line: null };
     const replyOutput = reply.show(this.context.json ? "json" : "lines");
     if (replyOutput !== null) {
       const failed = reply.code !== null && typeof replyOutput === "string" && !this.context.json;

@@ -33,7 +33,7 @@ export const flags = {
 export type AtmContext = Context<typeof flags>;
 
 /** Returns whether the command line asks for a node rather than for a client. */
-export function startsNode({ rawFlags }: AtmContext): boolean {
+export function startsNode({ rawFlags }: Pick<Context, "rawFlags">): boolean {
   return rawFlags.connect === undefined &&
     [...Object.keys(nodeOnlyFlags), "serve"].some((name) => rawFlags[name] !== undefined);
 }

@@ -82,6 +82,11 @@ export type KvContext = Context<typeof flags> & { readonly value?: Uint8Array };
 
 const NODE_FLAGS = [...Object.keys(nodeOnlyFlags), "reads", "lease", "prompt"];
 
+/** Returns whether the command line asks for a node rather than for a client. */
+export function startsNode({ rawFlags }: Pick<Context, "rawFlags">): boolean {
+  return rawFlags.connect === undefined && NODE_FLAGS.some((name) => rawFlags[name] !== undefined);
+}
+
 /**
  * Returns the managers of the cluster whose store the command uses, or undefined if it uses none.
  * The environment variable applies only if no flag asks for a node or for a client of nodes. So

@@ -171,6 +171,7 @@ export function produceLines(
         deadlineMs,
         receipts,
       };
+      if (!json) warnAfterInterruption(terminal, clock, signal);
       await produceUnique(client, args.topic, message, options, { terminal, json });
       return 0;
     }
@@ -205,7 +206,7 @@ export function produceLines(
 /** A healthy cluster has confirmed the last lines by then, and the process has exited. */
 const WARNING_DELAY_MS = 250;
 
-/** A second Ctrl-C ends the process at once, so the warning has to precede it. */
+/** A second Ctrl-C ends the process, so the warning has to precede it. */
 function warnAfterInterruption(terminal: Terminal, clock: Clock, signal: AbortSignal): void {
   delayedSignal(clock, signal, WARNING_DELAY_MS).addEventListener("abort", () => {
     const warning = "waiting for lines that are not confirmed yet. If you press Ctrl-C again, " +

@@ -246,17 +246,20 @@ processes.test("bench atm empties its accounts, and its record is a linearizable
 processes.test("after Ctrl-C, a node and a client have printed every deposit that they made", async (harness) => {
   const data = harness.temporaryPath("a1");
   const { address, words } = singleNodeArgs();
-  const interrupt = async (account: string, status: number, ...args: string[]) => {
+  const interrupt = async (account: string, signal, status: number, ...args: string[]) => {
     const atm = harness.start(...args, "--json");
     await atm.write(`deposit ${account} 1\n`.repeat(3_000));
     await atm.line("stdout", /"balance":"5.00"/);
-    assertEquals(await atm.interrupt(), status);
+    assertEquals(await (signal === "SIGINT" ? atm.interrupt() : atm.terminate()), status);
+    const report = `trilog: stopped after running line ${atm.lines("stdout").length} of the input`;
+    assert(atm.lines("stderr").includes(report), report);
     return JSON.parse(atm.lines("stdout").at(-1)!);
   };
-  const ann = await interrupt("ann", 0, ...words, "--data", data);
+  const ann = await interrupt("ann", "SIGINT", 0, ...words, "--data", data);
   await harness.start(...words, "--data", data, "--serve").line("stderr", /^listening on /);
-  const bob = await interrupt("bob", 130, "atm", "--connect", address);
-  for (const last of [ann, bob]) {
+  const bob = await interrupt("bob", "SIGINT", 130, "atm", "--connect", address);
+  const cy = await interrupt("cy", "SIGTERM", 143, "atm", "--connect", address);
+  for (const last of [ann, bob, cy]) {
     // A slow machine may miss the time to finish, and then the last line says so.
     if (!last.ok) assertEquals([last.code, typeof last.requestId], ["outcome_unknown", "string"]);
     else {
