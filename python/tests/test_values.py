@@ -3,6 +3,7 @@
 import enum
 import json
 import pickle
+import traceback
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from decimal import Decimal
@@ -190,3 +191,14 @@ def test_a_model_in_a_discriminated_union_accepts_what_it_accepts_alone():
 def test_an_unpaired_surrogate_is_written_as_javascript_writes_it():
     value = {"name": "caf\udce9 \\\ud83d é😀"}
     assert dumps(value, "write") == '{"name":"caf\\udce9 \\\\\\ud83d é😀"}'
+
+
+def test_the_refusal_of_an_input_does_not_quote_it():
+    class Mail(pydantic.BaseModel):
+        subject: str
+
+    for kind in (Mail, Mail | None, list[Mail], Annotated[Mail, "mail"]):
+        value = {"to": "ann@secret.example"}
+        with pytest.raises(trilog.TrilogError, match=r"\.subject: Field required") as refusal:
+            convert(kind, [value] if kind == list[Mail] else value, "read the input")
+        assert "secret" not in "".join(traceback.format_exception(refusal.value.__cause__))

@@ -1,5 +1,6 @@
 """Converts values to JSON, and JSON to dataclasses, Pydantic models and other declared types."""
 
+import contextlib
 import dataclasses
 import functools
 import importlib
@@ -10,6 +11,7 @@ import re
 import sys
 import types
 from collections import abc
+from collections.abc import Iterator
 from datetime import date, datetime, time
 from decimal import Decimal
 from enum import Enum
@@ -229,7 +231,8 @@ def _convert(kind: Any, value: Any, path: str) -> Any:
         return _convert(kind.__supertype__, value, path)
     if hasattr(origin, "model_validate_json"):
         # A strict model accepts a date as text only if it parses the JSON itself.
-        return origin.model_validate_json(json.dumps(with_validation_names(origin, value)))
+        with _reasons_without_values(path):
+            return origin.model_validate_json(json.dumps(with_validation_names(origin, value)))
     if origin in (Union, types.UnionType):
         return _first_match(get_args(kind), value, path)
     if origin is Literal:
@@ -275,7 +278,20 @@ def _convert_by_pydantic(kind: Any, value: Any, path: str) -> Any:
         raise ValueError(f"{path} is declared as {kind}, which JSON cannot represent")
     # The argument would override the configuration of a model, as in a discriminated union.
     strict = None if _has_model(kind) else True
-    return adapter.validate_json(json.dumps(with_validation_names(kind, value)), strict=strict)
+    with _reasons_without_values(path):
+        return adapter.validate_json(json.dumps(with_validation_names(kind, value)), strict=strict)
+
+
+@contextlib.contextmanager
+def _reasons_without_values(path: str) -> Iterator[None]:
+    """Pydantic's message quotes the input, which would reach logs and a history without inputs."""
+    try:
+        yield
+    except ValueError as error:
+        if not hasattr(error, "errors"):
+            raise
+        places = [(".".join(map(str, (path, *one["loc"]))), one["msg"]) for one in error.errors()]
+        raise ValueError("; ".join(f"{place}: {text}" for place, text in places)) from None
 
 
 def _has_model(kind: Any) -> bool:
