@@ -50,19 +50,21 @@ def test_a_signal_costs_nothing_however_late_the_supervisor_handles_it(client, n
 
 
 SCRIPT = """
-import multiprocessing, os, time, trilog
+import multiprocessing, os, sys, time, trilog
 queue = trilog.Client().queue(os.environ["QUEUE"])
 @queue.handler
 {kind} run(job):
-    child = multiprocessing.get_context("fork").Process(target=time.sleep, args=[600])
-    child.start()
-    time.sleep(0.5)
-    child.terminate()
-    child.join()
+    for _ in range(20):
+        child = multiprocessing.get_context("fork").Process(target=time.sleep, args=[600])
+        child.start()
+        child.terminate()
+        child.join()
     print("running", flush=True)
     while not os.path.exists(job.data):
         time.sleep(0.01)
+    print("buffered")
     return "finished"
+sys.stdout.reconfigure(write_through=False, line_buffering=False)
 trilog.Worker(queue).run()
 """
 
@@ -78,6 +80,7 @@ def test_a_script_finishes_its_job_and_then_ends_by_its_signal(
         script.process.send_signal(number)
         (tmp_path / "go").touch()
         assert script.status() == -number
+        script.await_output("buffered")
     assert (job.status().state, job.result(PATIENCE)) == ("done", "finished")
 
 

@@ -19,6 +19,7 @@ from .interpreter import read_setup
 from .options import WorkerOptions
 from .own_loop import run_in_own_loop
 from .protocol import Plan
+from .stop_signals import flush_streams, replaced_handlers
 from .threads import HandlerExecutor, in_thread
 from .trilog_launcher import Setup
 
@@ -51,15 +52,8 @@ def main(text: str) -> None:
 
 def _leave_signals_to_supervisor() -> None:
     """systemd may signal every process. The programs of a handler would inherit `SIG_IGN`."""
-    numbers = signal.SIGINT, signal.SIGTERM
-    originals = {number: signal.signal(number, lambda *_: None) for number in numbers}
-
-    def restore() -> None:
-        for number, handler in originals.items():
-            signal.signal(number, handler)
-
-    # multiprocessing ends the processes that a handler has forked with SIGTERM, and waits for them.
-    os.register_at_fork(after_in_child=restore)
+    for number in signal.SIGINT, signal.SIGTERM:
+        replaced_handlers[number] = signal.signal(number, lambda *_: None)
 
 
 async def _serve_beside_loop(host: Host, channel: Channel, plans: list[Plan]) -> None:
@@ -94,10 +88,7 @@ def _exit_despite_threads(at: float) -> None:
         _clock.sleep(max(0, at - _clock.monotonic()))
         if exiting.acquire(blocking=False):
             atexit._run_exitfuncs()
-            for stream in (sys.stdout, sys.stderr):
-                # The application may have closed or replaced the stream.
-                with contextlib.suppress(Exception):
-                    stream.flush()
+            flush_streams()
             os._exit(0)
 
     # The last function to be registered is called first.

@@ -7,6 +7,7 @@ before it judges a failure. No clock decides that.
 import contextlib
 import os
 import signal
+import sys
 import threading
 from collections import deque
 from collections.abc import Callable, Iterator
@@ -24,6 +25,41 @@ STOP_SIGNALS: list[signal.Signals] = [
 #: A web server stops its worker only after its last request, and an application may not stop at
 #: all. Without a stop, a signal therefore explains the failures of this many seconds.
 _AFTERMATH_SECONDS = 5
+#: The handlers that a worker has replaced. A process that a job's handler forks gets them back,
+#: because multiprocessing ends such a process with SIGTERM, and waits for it.
+replaced_handlers: dict[signal.Signals, Any] = {}
+#: They nest, because gevent starts a program by forking.
+_masks = threading.local()
+
+
+def block_stop_signals() -> None:
+    """A process that this thread starts keeps them pending, until it has set its own handlers."""
+    if sys.platform != "win32":
+        before = signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
+        vars(_masks).setdefault("stack", []).append(before)
+
+
+def unblock_stop_signals() -> None:
+    if sys.platform != "win32":
+        signal.pthread_sigmask(signal.SIG_SETMASK, _masks.stack.pop())
+
+
+def _restore_handlers() -> None:
+    while replaced_handlers:
+        signal.signal(*replaced_handlers.popitem())
+
+
+def _after_fork_in_child() -> None:
+    _restore_handlers()
+    unblock_stop_signals()
+
+
+if sys.platform != "win32":
+    os.register_at_fork(
+        before=block_stop_signals,
+        after_in_parent=unblock_stop_signals,
+        after_in_child=_after_fork_in_child,
+    )
 
 
 @contextlib.contextmanager
@@ -32,36 +68,39 @@ def stopping_first(stop: Callable[[], None]) -> Iterator[None]:
 
     A second signal takes effect at once. Only the main thread can do that.
     """
-    is_main = threading.current_thread() is threading.main_thread()
-    defaults = {
-        number: handler
-        for number in (STOP_SIGNALS if is_main else ())
-        if (handler := signal.getsignal(number)) in (signal.SIG_DFL, signal.default_int_handler)
-    }
+    if threading.current_thread() is not threading.main_thread():
+        yield
+        return
     postponed: list[int] = []
-    pid = os.getpid()
-
-    def restore() -> None:
-        while defaults:
-            signal.signal(*defaults.popitem())
 
     def postpone(number: int, _: FrameType | None) -> None:
-        # A process that a handler has forked inherits this function, and must still end.
-        if not postponed and os.getpid() == pid:
-            postponed.append(number)
-            return stop()
-        postponed.clear()
-        restore()
+        if postponed:
+            return take_effect(number)
+        postponed.append(number)
+        return stop()
+
+    def take_effect(number: int) -> None:
+        _restore_handlers()
+        # SIGTERM would discard what the finished jobs have printed.
+        flush_streams()
         signal.raise_signal(number)
 
-    for number in defaults:
-        signal.signal(number, postpone)
+    for number in STOP_SIGNALS:
+        if signal.getsignal(number) in (signal.SIG_DFL, signal.default_int_handler):
+            replaced_handlers[number] = signal.signal(number, postpone)
     try:
         yield
     finally:
-        restore()
+        _restore_handlers()
     for postponed_number in postponed:
-        signal.raise_signal(postponed_number)
+        take_effect(postponed_number)
+
+
+def flush_streams() -> None:
+    for stream in (sys.stdout, sys.stderr):
+        # The application may have closed or replaced the stream.
+        with contextlib.suppress(Exception):
+            stream.flush()
 
 
 class StopSignals:

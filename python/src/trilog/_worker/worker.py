@@ -24,7 +24,7 @@ from .host_loop import guarding_child_tasks
 from .interpreter import start_interpreter
 from .options import WorkerOptions, default_name, grace_seconds_of
 from .own_loop import run_in_own_loop
-from .stop_signals import stopping_first
+from .stop_signals import block_stop_signals, stopping_first, unblock_stop_signals
 from .threads import HandlerExecutor, in_thread
 
 log = logging.getLogger("trilog")
@@ -36,6 +36,8 @@ _JOIN_CHECK_SECONDS = 0.1
 _SUPERVISOR_CODE = """import signal
 for name in {"SIGINT", "SIGTERM", "SIGBREAK"}.intersection(dir(signal)):
     signal.signal(getattr(signal, name), signal.SIG_IGN)
+if hasattr(signal, "pthread_sigmask"):
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGINT, signal.SIGTERM})
 from trilog._supervisor.embedded import main
 main(setup)"""
 
@@ -165,13 +167,17 @@ class Worker:
         self._has_run = True
         host, plans = self._host, self._host.plans()
         options = dataclasses.replace(self._options, name=self._options.name or default_name())
-        supervisor = start_interpreter(
-            "The supervisor of a trilog worker.",
-            _SUPERVISOR_CODE,
-            {"parent": os.getpid(), "options": dataclasses.asdict(options)},
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.DEVNULL,
-        )
+        block_stop_signals()
+        try:
+            supervisor = start_interpreter(
+                "The supervisor of a trilog worker.",
+                _SUPERVISOR_CODE,
+                {"parent": os.getpid(), "options": dataclasses.asdict(options)},
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.DEVNULL,
+            )
+        finally:
+            unblock_stop_signals()
         channel = Channel(supervisor.connection)
         host.connect(channel, plans, loop)
         try:
