@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 import dataclasses
-import pickle
 
 import pytest
 from releases import reaches
@@ -86,9 +85,7 @@ def run_parent(form, look, go_on):
 @pytest.mark.parametrize("how", CONTINUATIONS)
 def test_a_parent_that_has_not_looked_cannot_go_on(form, how):
     def look_away(outcomes):
-        good, bad = outcomes
-        assert pickle.loads(pickle.dumps(bad)) == trilog.ChildOutcome(**vars(bad))
-        return good.state, good.result, bad.address, repr(outcomes)
+        return outcomes[0].state, outcomes[1].result, outcomes[1].address, repr(outcomes)
 
     run = run_parent(form, look_away, CONTINUATIONS[how])
     assert (run.state, run.steps, run.messages, run.restarts) == ("dead", {}, [], [])
@@ -97,22 +94,22 @@ def test_a_parent_that_has_not_looked_cannot_go_on(form, how):
     assert error.args[0].endswith(" is dead (no such address)")
 
 
-@pytest.mark.parametrize("is_hidden", [False, True])
-def test_the_result_of_an_unchecked_failed_child_raises_at_once(form, is_hidden):
-    seen = []
-
-    def callback(outcomes):
-        try:
-            seen.append([one.result for one in outcomes])
-        except trilog.ChildError:
-            if is_hidden:
-                raise ValueError(outcomes[1].state) from None
-            raise
-
-    run = run_parent(form, callback, CONTINUATIONS["step"])
+def test_a_parent_that_fails_on_a_missing_result_is_dead_with_the_error_of_its_child(form):
+    run = run_parent(form, lambda outcomes: outcomes[1].result["id"], CONTINUATIONS["step"])
     [error] = run.errors
-    assert (run.state, seen, type(error)) == ("dead", [], trilog.ChildError)
+    assert (run.state, type(error)) == ("dead", trilog.ChildError)
     assert error.args[0].endswith(" is dead (no such address)")
+
+
+def test_the_missing_error_of_a_cancelled_child_is_no_check(client, releases):
+    idle = client.queue(f"{releases.name}-idle")
+
+    async def handler(job):
+        [payment] = await job.children("pay", [idle.child(1)], timeout=0.1)
+        return "refunded" if payment.error else "shipped"
+
+    job = reaches(releases.deploy(handler, 1).add(None), "dead")
+    assert job.status().error.message.endswith(" is cancelled")
 
 
 @pytest.mark.parametrize(
@@ -120,8 +117,8 @@ def test_the_result_of_an_unchecked_failed_child_raises_at_once(form, is_hidden)
     [
         lambda outcomes: all(one.state == "done" for one in outcomes),
         lambda outcomes: outcomes[1].error,
-        lambda outcomes: [(one.state, one.result) for one in outcomes],
-        lambda outcomes: set(outcomes),
+        lambda outcomes: [(one.result, one.state) for one in outcomes],
+        lambda outcomes: outcomes[1].result or outcomes[1].error,
         lambda outcomes: dataclasses.asdict(outcomes[1]),
         lambda outcomes: outcomes[0] == outcomes[1],
     ],

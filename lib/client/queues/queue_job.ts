@@ -216,9 +216,8 @@ export class QueueJob<Data = unknown> {
 
   /**
    * Creates up to 1,000 jobs exactly once, waits until all have ended, and returns how each of them did.
-   * If a child is not done, read its `state` or its `error` before you read its `result` or go on, or
-   * this job is dead with a `ChildError`. Cancelling the parent cancels its children. With an empty list,
-   * the call returns at once.
+   * If a child is not done, read its `state` or its `error` before you go on, or this job is dead with
+   * a `ChildError`. Cancelling the parent cancels its children. With an empty list, the call returns at once.
    */
   children<const Children extends readonly ChildJob[]>(
     name: string,

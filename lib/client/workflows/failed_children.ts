@@ -19,15 +19,12 @@ export function childErrorOf(wait: string, outcomes: readonly ChildOutcome[]): C
   if (rest > 0) named.push(`${groupedNumber(rest)} more are not done`);
   return new ChildError(
     `Cannot continue after the children of ${visible(wait)}: the handler has not checked their ` +
-      "outcomes. Read the state of each outcome before its result, and before the next step, " +
-      `wait, message or return. Then retry this job. ${named.join("; ")}`,
+      "outcomes. Read the state of each outcome before the next step, wait, message or return, " +
+      `and then retry this job. ${named.join("; ")}`,
   );
 }
 
-/**
- * Returns an outcome that reports each read of its failure, and of its result. Printing it is no
- * read. A copy or a serialization reads `state` before `result`, because the keys have that order.
- */
+/** Returns an outcome that reports each read of its failure, and of its result. Printing is none. */
 export function watchedOutcome(
   outcome: ChildOutcome,
   onCheck: () => void,
@@ -43,7 +40,8 @@ export function watchedOutcome(
   return Object.defineProperties({ ...outcome }, {
     state: watched("state", onCheck),
     result: watched("result", onResult),
-    error: watched("error", onCheck),
+    // A child without an error, such as a cancelled one, would pass for one that is done.
+    ...outcome.error !== null && { error: watched("error", onCheck) },
     [INSPECT]: { value: () => outcome },
   });
 }

@@ -83,7 +83,10 @@ export class RunEnding {
     state.phase = hasResult && state.mistake === null ? "returned" : "failed";
     const hasUnawaited = state.phase === "returned" && (state.order.isBusy || state.failed.hasAny);
     if (hasUnawaited) ending = await this.finishUnawaited() ?? ending;
-    if (state.phase === "returned" && state.childError !== null) {
+    // A handler that fails after it has read a missing result would fail alike in every retry.
+    const hasTripped = state.missingResult === state.childError && "error" in ending &&
+      !followsRequest && state.host.job.endReason === null;
+    if ((state.phase === "returned" || hasTripped) && state.childError !== null) {
       state.mistake ??= { error: state.childError, mayBeInStep: false };
     }
     if (state.mistake !== null || "error" in ending) state.phase = "failed";

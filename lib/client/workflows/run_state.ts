@@ -75,6 +75,8 @@ export class RunState {
   requested: Requeue | null = null;
   /** The error for the failed children at which the handler has not looked yet. */
   childError: ChildError | null = null;
+  /** The error of the last failed children whose result the handler has read. */
+  missingResult: ChildError | null = null;
   private readonly codes: FailureCodes;
   private sentMessages: SentMessages | null = null;
   private saveCount = 0;
@@ -136,7 +138,7 @@ export class RunState {
     }
   }
 
-  /** Precedes a new call of the handler, and its read of a failed child's result. */
+  /** Precedes a new call of the handler. */
   requireCheckedChildren(): void {
     if (this.childError === null) return;
     this.noteMistake(this.childError);

@@ -176,7 +176,7 @@ export interface SaveOptions<Topic extends Destination = string> {
 
 /**
  * How a child has ended. If one is not done, the handler must read the `state` or the `error` of such a
- * child before it reads its `result` or goes on, or the job is dead with a `ChildError`.
+ * child before it goes on, or the job is dead with a `ChildError`. An `error` of null is no check.
  */
 export interface ChildOutcome<Result = unknown> {
   /** The address of the child, or null if its topic was deleted before it was stored. */

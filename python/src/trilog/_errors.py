@@ -79,11 +79,10 @@ class StepError(PermanentError):
 
 
 class ChildError(PermanentError):
-    """A child is not done, and its parent's handler has overlooked that.
+    """A handler has gone on without reading the `state` or `error` of any child that is not done.
 
-    The handler has read the child's `result` or gone on before reading the `state` or `error` of
-    any such child. The job is dead, even if its handler catches this error. Retry the job once its
-    code checks the outcomes of `job.children`.
+    The job is dead, even if its handler catches this error. Retry the job once its code checks the
+    outcomes of `job.children`.
     """
 
 

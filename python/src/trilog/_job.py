@@ -193,7 +193,7 @@ class BaseJob(Generic[Input]):
         with steps.retrying_errors():
             outcomes = waits.outcomes_of(wait, answer)
         if not steps.has_passed(wait.name):
-            steps.failed_children = FailedChildren(wait.name, outcomes, steps.note_mistake)
+            steps.failed_children = FailedChildren(wait.name, outcomes)
         return outcomes
 
 
@@ -395,8 +395,8 @@ class Job(BaseJob[Input]):
         not ended, so that retrying it continues this job. That holds by default, unless the child
         has raised a `PermanentError` or an exception that its queue's `retry_for` excludes.
 
-        If a child is not done, read its `state` or `error` before you read its `result` or go on,
-        or this job is dead with a `ChildError`.
+        If a child is not done, read its `state` or `error` before you go on, or this job is dead
+        with a `ChildError`.
         """
         wait = waits.children(name, children, timeout, repairable)
         answer = self._wait(wait)

@@ -391,7 +391,10 @@ class Child(Generic[Result_co]):
 
 @dataclass(frozen=True)
 class ChildOutcome(Generic[Result_co]):
-    """How a child has ended. Unless it is done, read `state` or `error` first."""
+    """How a child has ended. Unless it is done, read `state` or `error` before you go on.
+
+    An `error` of None is no check.
+    """
 
     #: The address of the child, or None if its queue was deleted before it was stored.
     address: str | None

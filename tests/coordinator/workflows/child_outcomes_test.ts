@@ -87,7 +87,7 @@ function runParent(look, goOn) {
 
 for (const [name, goOn] of Object.entries(CONTINUATIONS)) {
   Deno.test(`a parent that has not looked at a failed child cannot go on with ${name}`, async () => {
-    const lookAway = ([good, bad]) => [good.state, good.result, bad.address, inspect(bad)];
+    const lookAway = ([good, bad]) => [good.state, bad.result, bad.address, inspect(bad)];
     const { state, steps, messages, restarts, errors } = await runParent(lookAway, goOn);
     assertEquals([state, steps, messages, restarts, errors.length], ["dead", {}, [], [], 1]);
     assert(errors[0] instanceof ChildError);
@@ -95,27 +95,29 @@ for (const [name, goOn] of Object.entries(CONTINUATIONS)) {
   });
 }
 
-Deno.test("the result of an unchecked failed child throws at once, and a catch does not help", async () => {
-  const seen = [];
-  const callback = (all) => seen.push(all.map(({ result }) => result));
-  const hiding = (all) => {
-    try {
-      callback(all);
-    } catch {
-      throw new Error(`it is ${all[1].state}`);
-    }
-  };
-  for (const look of [callback, hiding]) {
-    const { state, errors } = await runParent(look, CONTINUATIONS["a step"]);
-    assertEquals([state, seen, errors.length], ["dead", [], 1]);
-    assert(errors[0] instanceof ChildError);
-    assertMatch(errors[0].message, /is dead \(no such address\)$/);
-  }
+Deno.test("a parent that fails on a missing result is dead with its child's error", async () => {
+  const { state, errors } = await runParent(([, bad]) => bad.result.id, CONTINUATIONS["a step"]);
+  assertEquals([state, errors.length], ["dead", 1]);
+  assert(errors[0] instanceof ChildError);
+  assertMatch(errors[0].message, /is dead \(no such address\)$/);
 });
+
+Deno.test("the missing error of a cancelled child is no check", () =>
+  scenario(async ({ client }) => {
+    const [orders, idle] = [client.queue("orders"), client.queue("idle")];
+    const worker = orders.process(async (job) => {
+      const [payment] = await job.children("pay", [idle.child(1)], { timeoutMs: 100 });
+      return payment.error ? "refunded" : "shipped";
+    }, { onError() {} });
+    const job = await orders.add(1);
+    await untilState(job, "dead");
+    assertMatch((await job.status()).error.message, /has not checked .* is cancelled$/);
+    await worker.stop();
+  }));
 
 Deno.test("any read of a failure lets the parent go on", async () => {
   const looks = [(all) => all.every(({ state }) => state === "done"), (all) => all[1].error];
-  looks.push(([, { state, result }]) => [state, result], ([, bad]) => ({ ...bad }).result);
+  looks.push(([, { result, state }]) => [result, state], ([, bad]) => bad.result ?? bad.error);
   for (const look of [...looks, JSON.stringify, structuredClone]) {
     assertEquals((await runParent(look, CONTINUATIONS["a step"])).steps, { mail: 1 });
   }

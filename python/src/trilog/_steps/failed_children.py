@@ -1,7 +1,6 @@
 """A failed child counts like an unhandled exception until its parent has looked at it."""
 
-from collections.abc import Callable
-from typing import Any, ClassVar
+from typing import Any
 
 from .._errors import ChildError
 from .._logs import escaped
@@ -13,19 +12,14 @@ _MAX_NAMED_CHILDREN = 3
 class _Unread(ChildOutcome[Any]):
     """It becomes a plain outcome when its failure is read. Printing it is no read."""
 
-    #: It belongs to a subclass for each wait, so that `vars` shows only the outcome's fields.
-    _on_result: ClassVar[Callable[[], None]]
-
     def __getattribute__(self, name: str) -> Any:
-        if name in ("state", "error"):
+        value = object.__getattribute__(self, name)
+        # A child without an error, such as a cancelled one, would pass for one that is done.
+        if name == "state" or (name == "error" and value is not None):
             object.__setattr__(self, "__class__", ChildOutcome)
         elif name == "result":
-            type(self)._on_result()
-        return object.__getattribute__(self, name)
-
-    def __reduce__(self) -> tuple[Any, ...]:
-        # Pickle could not find the subclass by its name.
-        return ChildOutcome, tuple(vars(self).values())
+            object.__setattr__(self, "__class__", _Used)
+        return value
 
     def __repr__(self) -> str:
         return repr(ChildOutcome(**vars(self)))
@@ -37,25 +31,20 @@ class _Unread(ChildOutcome[Any]):
     __hash__ = ChildOutcome.__hash__
 
 
-class FailedChildren:
-    def __init__(
-        self,
-        wait: str,
-        outcomes: list[ChildOutcome[Any]],
-        note_mistake: Callable[[Exception], None],
-    ) -> None:
-        self._wait = wait
-        self._note_mistake = note_mistake
-        self._failed = [one for one in outcomes if one.state != "done"]
-        if self._failed:
-            unread = type("ChildOutcome", (_Unread,), {"_on_result": self.require_checked})
-            for one in self._failed:
-                object.__setattr__(one, "__class__", unread)
+class _Used(_Unread):
+    """Its missing result has been read, but not its failure."""
 
-    def require_checked(self) -> None:
-        if error := self.error():
-            self._note_mistake(error)
-            raise error
+
+class FailedChildren:
+    def __init__(self, wait: str, outcomes: list[ChildOutcome[Any]]) -> None:
+        self._wait = wait
+        self._failed = [one for one in outcomes if one.state != "done"]
+        for one in self._failed:
+            object.__setattr__(one, "__class__", _Unread)
+
+    @property
+    def is_result_used(self) -> bool:
+        return any(type(one) is _Used for one in self._failed)
 
     def error(self) -> ChildError | None:
         """Returns the error of a handler that goes on now."""
@@ -70,6 +59,6 @@ class FailedChildren:
             named.append(f"{rest:,} more are not done")
         return ChildError(
             f"Cannot continue after the children of {self._wait!r}: the handler has not checked "
-            "their outcomes. Read the state of each outcome before its result, and before the "
-            f"next step, wait, message or return. Then retry this job. {'; '.join(named)}"
+            "their outcomes. Read the state of each outcome before the next step, wait, message or "
+            f"return, and then retry this job. {'; '.join(named)}"
         )

@@ -17,7 +17,7 @@ from typing import Any, Literal, NoReturn
 from .._attempt import Attempt
 from .._causes import chain_of, members_of
 from .._clock import monotonic
-from .._errors import PermanentError, Release, StepError, Suspended, TrilogError, invalid
+from .._errors import PermanentError, Release, Retry, StepError, Suspended, TrilogError, invalid
 from .._json import as_json, convert
 from .._logs import escaped
 from .._options import Duration, Fields, seconds_of
@@ -138,6 +138,11 @@ class Steps:
             self._mistake = self._race_mistake()
         if error is None and (wait := self.open_wait) is not None and not wait.follows_failure:
             self._note_unawaited_wait(wait.name)
+        is_failure = isinstance(error, Exception) and not isinstance(error, Release | Retry)
+        children = self.failed_children
+        if is_failure and end_reason is None and children is not None and children.is_result_used:
+            # A handler that fails after it has read a missing result would do so in every retry.
+            self._mistake = self._mistake or children.error()
         self._phase = "returned" if error is None and self._mistake is None else "failed"
         self._note_error(error)
         self.workflow.may_raise = False
@@ -192,8 +197,9 @@ class Steps:
 
     def require_checked_children(self) -> None:
         """Precedes a new call of the handler."""
-        if self.failed_children is not None:
-            self.failed_children.require_checked()
+        if self.failed_children is not None and (error := self.failed_children.error()):
+            self.note_mistake(error)
+            raise error
 
     def send_before(self, wait: str) -> Operation[None]:
         """Sends the pending messages of an idle run."""
