@@ -43,7 +43,7 @@ import {
   runsOldManager,
 } from "./remedies/former_servers.ts";
 import { growthOf, isPartOfServer } from "./reports/growth.ts";
-import { hasLostData } from "./findings/identities.ts";
+import { hasLostData, occupantOf } from "./findings/identities.ts";
 import { explainJoinLists } from "./findings/join_lists.ts";
 import { canTakeReplicas } from "./remedies/drain_obstacles.ts";
 import { missingRoomOf } from "./remedies/missing_room.ts";
@@ -728,7 +728,9 @@ function adviceFor(
         brokers.find(({ replicaId }) => replicaId === id)?.id ?? `(${id})`
       );
   if (!missing.every((name) => brokers.some(({ id, alive }) => alive && id === name))) {
-    if (!isMajorityLost) return "Restart the missing broker";
+    const isGone = evidence.status.managers
+      .some((one) => missing.includes(one.id) && occupantOf(one, evidence) !== undefined);
+    if (!isMajorityLost) return `${isGone ? "Replace" : "Restart"} the missing broker`;
     const revival = missing.some((name) => formerServerOf(name, evidence) !== null)
       ? "Bring back the missing servers without their old manager/ directories"
       : "Restart the missing brokers with their data directories";

@@ -103,4 +103,6 @@ Deno.test("a server whose address has gone to a new name is replaced by that nam
   const { text, command } = explainCluster(evidence).find(({ subject }) => subject === "s3")!;
   assertStringIncludes(text, "Server s3 is gone, and new runs at its address");
   assertStringIncludes(command!, "trilog cluster replace-manager s3 new=s3:9001");
+  assertEquals(command!.split("--bootstrap ")[1], "s1:9001,s2:9001,s3:9001");
+  assertEquals(explainCluster(evidence).at(-1)!.advice, "Replace the missing broker");
 });
