@@ -231,7 +231,7 @@ Deno.test("a new identity waits until another broker at its address is declared 
   const atAddressOfB3 = (id, replicaId?) => () =>
     managers.ask(registerBrokerMethod, { ...registration(id, replicaId), address: "b3:9101" });
   const [renamed, named] = [atAddressOfB3("b4"), atAddressOfB3("b3", "r-new")];
-  await rejectsWith("unavailable", renamed, "start it with --id b3");
+  await rejectsWith("unavailable", renamed, "broker b3 has the address b3:9101");
   await managers.advance(15 * second);
   await renamed();
   await rejectsWith("unavailable", named, "broker b4 has the address b3:9101");
