@@ -74,15 +74,10 @@ def stopping_first(stop: Callable[[], None]) -> Iterator[None]:
     postponed: list[int] = []
 
     def postpone(number: int, _: FrameType | None) -> None:
-        if postponed:
-            return take_effect(number)
-        postponed.append(number)
-        return stop()
-
-    def take_effect(number: int) -> None:
+        if not postponed:
+            postponed.append(number)
+            return stop()
         _restore_handlers()
-        # SIGTERM would discard what the finished jobs have printed.
-        flush_streams()
         signal.raise_signal(number)
 
     for number in STOP_SIGNALS:
@@ -93,7 +88,9 @@ def stopping_first(stop: Callable[[], None]) -> Iterator[None]:
     finally:
         _restore_handlers()
     for postponed_number in postponed:
-        take_effect(postponed_number)
+        # SIGTERM would discard what the finished jobs have printed.
+        flush_streams()
+        signal.raise_signal(postponed_number)
 
 
 def flush_streams() -> None:
