@@ -33,7 +33,12 @@ export function denoTerminal(): Terminal {
     rows: () => consoleSize()?.rows ?? Infinity,
     setRaw(raw) {
       notePrompt();
-      Deno.stdin.setRaw(raw);
+      try {
+        Deno.stdin.setRaw(raw);
+      } catch (thrown) {
+        // A terminal that has been closed has no settings left to restore.
+        if (raw) throw thrown;
+      }
     },
     environment: (name) => Deno.env.get(name),
   };

@@ -2,6 +2,7 @@
 
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { TerminalSession } from "../../lib/cli/apps/terminal_session.ts";
+import { REPORT_MS } from "../../lib/terminal/interruption.ts";
 import type { Repl, Reply } from "../../lib/terminal/repl.ts";
 import { type FakeOptions, FakeTerminal } from "../terminal/fake_terminal.ts";
 
@@ -71,5 +72,30 @@ Deno.test("an interrupted script names its last line and that line's failure, ev
     };
     await Promise.allSettled([session.serve({ ...refusing("no"), line })]);
     assertEquals(terminal.stderr, "two\ntrilog: stopped after running line 2 of the input\n");
+  }
+});
+
+Deno.test("a script names its last line if its output fails, or is blocked at a signal", async () => {
+  for (const isBlocked of [false, true]) {
+    const controller = new AbortController();
+    const { terminal, session } = prompt(
+      { isTerminal: false, input: ["one\n"] },
+      controller.signal,
+    );
+    const printed = Promise.withResolvers();
+    terminal.print = () => {
+      if (isBlocked) controller.abort();
+      else printed.reject(new Error("EIO"));
+      return printed.promise;
+    };
+    const served = Promise.allSettled([session.serve(refusing("no"))]);
+    // Timers fire in order, so this one stands for the exit at a second Ctrl-C.
+    await new Promise((resolve) => {
+      controller.signal.addEventListener("abort", () => setTimeout(resolve, REPORT_MS));
+      served.then(resolve);
+    });
+    assertEquals(terminal.stderr, "no\ntrilog: stopped after running line 1 of the input\n");
+    printed.resolve();
+    await served;
   }
 });

@@ -16,7 +16,7 @@ import { REPORT_MS } from "../../terminal/interruption.ts";
 import { LineReader } from "../../terminal/line_reader.ts";
 import { readTextLines, type TextLineOptions } from "../../terminal/lines.ts";
 import { exitStatus, exitStatusOf } from "../../terminal/program.ts";
-import { OutputClosed, printError, type Terminal } from "../../terminal/terminal.ts";
+import { printError, type Terminal } from "../../terminal/terminal.ts";
 
 export interface TerminalSessionOptions {
   /** The text before `>`, or a function that returns it for each line. */
@@ -78,8 +78,11 @@ export class TerminalSession {
     if (signal.aborted) return interruptedStatus;
     const served = words.length > 0 ? this.runOne(repl, words) : this.runLines(repl);
     const timeout = delayedSignal(systemClock, signal, FINISH_MS + PRINT_MS);
+    // A reader that has stopped reading must not delay the report past a second Ctrl-C's exit.
+    delayedSignal(systemClock, signal, REPORT_MS - 100)
+      .addEventListener("abort", () => this.reportLast());
     const status = await unlessAborted(served, timeout).catch((thrown) => {
-      if (thrown instanceof OutputClosed) this.reportLast();
+      this.reportLast();
       throw thrown;
     }) ?? exitStatus.failed;
     if (!signal.aborted) return status;
@@ -95,9 +98,11 @@ export class TerminalSession {
   private reportLast(): void {
     const { terminal, last } = this;
     if (last === null) return;
+    this.last = null;
     const { reply, line } = last;
     const isScript = line !== null && !terminal.stdinIsTerminal;
-    const wasShown = terminal.stdoutIsTerminal || (line === null && !this.context.json);
+    const wasShown = (terminal.stdoutIsTerminal && terminal.stderrIsTerminal) ||
+      (line === null && !this.context.json);
     const failure = reply.code === null || wasShown ? null : reply.show("line");
     if (typeof failure === "string") printError(terminal, failure);
     if (isScript) printError(terminal, `trilog: stopped after running line ${line} of the input`);
