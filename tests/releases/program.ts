@@ -4,6 +4,7 @@
  */
 
 import { join } from "@std/path";
+import { systemClock } from "../../lib/base/time/system_clock.ts";
 import { type TerminationSignal, watchSignals } from "../../lib/terminal/interruption.ts";
 import { type CommandTable, runProgram } from "../../lib/terminal/program.ts";
 import { eventually, type ProcessResult } from "../../tools/harness/harness.ts";
@@ -71,7 +72,7 @@ export class Program {
         listen: (signal, run) => listeners.set(signal, run),
         exit: exited.resolve,
         hasTerminal: true,
-      }));
+      }, systemClock));
     await eventually(`a word of trilog ${words[0]}`, () => terminal.screen !== "");
     return {
       stdout: () => terminal.stdout,
