@@ -13,7 +13,7 @@ const TOOLS = join(import.meta.dirname!, "../../../tests/integration/kafka/java/
 const TIMEOUT_MS = 180_000;
 const KCAT_TIMEOUT_MS = 60_000;
 /** The librdkafka of Debian 12 is too old to use leader hints (KIP-951), so this one is installed. */
-const CONFLUENT_KAFKA = "confluent-kafka==2.16.0";
+const CONFLUENT_KAFKA = "confluent-kafka==2.17.0";
 const VENV = join(LIBRARIES, "../python");
 
 /** A load, defined by the partition count, the message size and the number of messages. */

@@ -19,7 +19,7 @@ import { findJavaPrograms } from "../java.ts";
 const SOURCES = import.meta.dirname!;
 const INSTALLED = join(CACHE, "trilog-kafka");
 const PYTHON = {
-  "confluent-kafka": "2.16.0",
+  "confluent-kafka": "2.17.0",
   "kafka-python": "3.0.13",
   "aiokafka": "0.15.0",
   // Without it, kafka-python needs seconds for the checksum of each large batch.
