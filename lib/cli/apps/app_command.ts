@@ -86,6 +86,18 @@ const FAILOVER_TIMEOUTS = 3;
 /** The time for the request itself after a failover. */
 const REQUEST_MS = 2_000;
 
+/**
+ * Returns whether the command line asks for a node rather than for a client. `nodeOnly` names the
+ * command's own flags for nodes.
+ */
+export function asksForNode(
+  { rawFlags }: Pick<Context, "rawFlags">,
+  nodeOnly: readonly string[],
+): boolean {
+  return rawFlags.connect === undefined &&
+    [...Object.keys(nodeOnlyFlags), ...nodeOnly].some((name) => rawFlags[name] !== undefined);
+}
+
 /** The shared behaviour of the `atm` and `kv` commands. */
 export class AppCommand {
   constructor(readonly program: "atm" | "kv") {}

@@ -10,7 +10,7 @@ import { type Backend, RemoteBackend } from "../../consensus/node/backends.ts";
 import type { Context } from "../../terminal/command.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import type { Repl } from "../../terminal/repl.ts";
-import { AppCommand, appFlags, nodeOnlyFlags } from "../apps/app_command.ts";
+import { AppCommand, appFlags, asksForNode } from "../apps/app_command.ts";
 import type { RecordFile } from "../apps/deno_record_file.ts";
 import { withOutageAdvice } from "../apps/outage_advice.ts";
 import { RecordedAtmClient } from "../apps/recorded_clients.ts";
@@ -32,10 +32,8 @@ export const flags = {
 
 export type AtmContext = Context<typeof flags>;
 
-/** Returns whether the command line asks for a node rather than for a client. */
-export function startsNode({ rawFlags }: Pick<Context, "rawFlags">): boolean {
-  return rawFlags.connect === undefined &&
-    [...Object.keys(nodeOnlyFlags), "serve"].some((name) => rawFlags[name] !== undefined);
+export function startsNode(given: Pick<Context, "rawFlags">): boolean {
+  return asksForNode(given, ["serve"]);
 }
 
 /** Runs a terminal against the nodes in `--connect`, or else against the ATMs of this machine. */

@@ -16,7 +16,7 @@ import type { Context } from "../../terminal/command.ts";
 import { bootstrapFlags } from "../../terminal/common_flags.ts";
 import { exitStatus } from "../../terminal/program.ts";
 import type { Repl } from "../../terminal/repl.ts";
-import { AppCommand, appFlags, nodeOnlyFlags } from "../apps/app_command.ts";
+import { AppCommand, appFlags, asksForNode, nodeOnlyFlags } from "../apps/app_command.ts";
 import { RecordFile } from "../apps/deno_record_file.ts";
 import { withOutageAdvice } from "../apps/outage_advice.ts";
 import { localNodes } from "../server/node_defaults.ts";
@@ -82,9 +82,8 @@ export type KvContext = Context<typeof flags> & { readonly value?: Uint8Array };
 
 const NODE_FLAGS = [...Object.keys(nodeOnlyFlags), "reads", "lease", "prompt"];
 
-/** Returns whether the command line asks for a node rather than for a client. */
-export function startsNode({ rawFlags }: Pick<Context, "rawFlags">): boolean {
-  return rawFlags.connect === undefined && NODE_FLAGS.some((name) => rawFlags[name] !== undefined);
+export function startsNode(given: Pick<Context, "rawFlags">): boolean {
+  return asksForNode(given, NODE_FLAGS);
 }
 
 /**
