@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import dataclasses
+import pickle
 
 import pytest
 from releases import reaches
@@ -85,7 +86,9 @@ def run_parent(form, look, go_on):
 @pytest.mark.parametrize("how", CONTINUATIONS)
 def test_a_parent_that_has_not_looked_cannot_go_on(form, how):
     def look_away(outcomes):
-        return outcomes[0].state, outcomes[1].result, outcomes[1].address, repr(outcomes)
+        good, bad = outcomes
+        assert pickle.loads(pickle.dumps(bad)) == trilog.ChildOutcome(**vars(bad))
+        return good.state, bad.result, bad.address, repr(outcomes)
 
     run = run_parent(form, look_away, CONTINUATIONS[how])
     assert (run.state, run.steps, run.messages, run.restarts) == ("dead", {}, [], [])
@@ -117,6 +120,8 @@ def test_the_missing_error_of_a_cancelled_child_is_no_check(client, releases):
     [
         lambda outcomes: all(one.state == "done" for one in outcomes),
         lambda outcomes: outcomes[1].error,
+        lambda outcomes: [(one.state, one.result) for one in outcomes],
+        lambda outcomes: set(outcomes),
         lambda outcomes: [(one.result, one.state) for one in outcomes],
         lambda outcomes: outcomes[1].result or outcomes[1].error,
         lambda outcomes: dataclasses.asdict(outcomes[1]),

@@ -117,6 +117,7 @@ Deno.test("the missing error of a cancelled child is no check", () =>
 
 Deno.test("any read of a failure lets the parent go on", async () => {
   const looks = [(all) => all.every(({ state }) => state === "done"), (all) => all[1].error];
+  looks.push(([, { state, result }]) => [state, result], ([, bad]) => ({ ...bad }).result);
   looks.push(([, { result, state }]) => [result, state], ([, bad]) => bad.result ?? bad.error);
   for (const look of [...looks, JSON.stringify, structuredClone]) {
     assertEquals((await runParent(look, CONTINUATIONS["a step"])).steps, { mail: 1 });
