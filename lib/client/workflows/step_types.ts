@@ -176,7 +176,8 @@ export interface SaveOptions<Topic extends Destination = string> {
 
 /**
  * How a child has ended. If one is not done, the handler must read the `state` or the `error` of such a
- * child before it goes on, or the job is dead with a `ChildError`. An `error` of null is no check.
+ * child before it goes on, or the job is dead with a `ChildError`. A cancelled child may have no `error`,
+ * and then only a read of its `state` counts.
  */
 export interface ChildOutcome<Result = unknown> {
   /** The address of the child, or null if its topic was deleted before it was stored. */

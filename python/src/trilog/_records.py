@@ -393,7 +393,7 @@ class Child(Generic[Result_co]):
 class ChildOutcome(Generic[Result_co]):
     """How a child has ended. Unless it is done, read `state` or `error` before you go on.
 
-    An `error` of None is no check.
+    A cancelled child may have no `error`, and then only a read of its `state` counts.
     """
 
     #: The address of the child, or None if its queue was deleted before it was stored.

@@ -28,7 +28,7 @@ _AFTERMATH_SECONDS = 5
 #: The handlers that a worker has replaced. A process that a job's handler forks gets them back,
 #: because multiprocessing ends such a process with SIGTERM, and waits for it.
 replaced_handlers: dict[signal.Signals, Any] = {}
-#: They nest, because gevent starts a program by forking.
+#: The signal masks to restore. Blocks can nest, because gevent starts a program by forking.
 _masks = threading.local()
 
 
