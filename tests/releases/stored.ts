@@ -3,7 +3,8 @@
  * and contents.
  */
 
-import { walkSync } from "@std/fs";
+import { assertEquals } from "@std/assert";
+import { existsSync, walkSync } from "@std/fs";
 import { basename, dirname, join, relative } from "@std/path";
 import { brotliCompressSync, brotliDecompressSync, constants } from "node:zlib";
 import { pack, unpack } from "../../lib/base/encoding/msgpack.ts";
@@ -28,11 +29,31 @@ export function packFolder(folder: string): Uint8Array {
   return new Uint8Array(brotliCompressSync(packed, { params }));
 }
 
-/** Unpacks the output of {@link packFolder}. The files are readable only by their owner. */
-export function unpackInto(folder: string, packed: Uint8Array): void {
-  const files = unpack(new Uint8Array(brotliDecompressSync(packed)));
-  for (const [path, bytes] of files as unknown as [string, Uint8Array][]) {
+type PackedFile = [path: string, content: Uint8Array];
+
+/** A release stores up to 300 MB, and the tests of one release follow each other. */
+let latest: { readonly file: string; readonly files: readonly PackedFile[] } | undefined;
+
+function filesIn(file: string): readonly PackedFile[] {
+  if (latest?.file !== file) {
+    const packed = brotliDecompressSync(Deno.readFileSync(file));
+    const bytes = new Uint8Array(packed.buffer, packed.byteOffset, packed.length);
+    latest = { file, files: unpack(bytes) as unknown as PackedFile[] };
+  }
+  return latest.files;
+}
+
+/**
+ * Unpacks a file that holds the output of {@link packFolder}, or only the top-level entries in
+ * `names`. The files are readable only by their owner.
+ */
+export function unpackInto(folder: string, file: string, names?: readonly string[]): void {
+  const chosen = filesIn(file).filter(([path]) => names?.includes(path.split("/")[0]) ?? true);
+  for (const [path, bytes] of chosen) {
     Deno.mkdirSync(dirname(join(folder, path)), { recursive: true, mode: 0o700 });
     Deno.writeFileSync(join(folder, path), bytes, { mode: 0o600 });
   }
+  // A server would start without a missing directory, as if it were new.
+  const missing = names?.filter((name) => !existsSync(join(folder, name))) ?? [];
+  assertEquals(missing, [], `${file} lacks entries`);
 }

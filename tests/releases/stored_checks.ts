@@ -123,15 +123,16 @@ function hideCopying(folder: string): void {
   for (const { path } of [...files]) Deno.removeSync(path);
 }
 
-/** Runs a test on the unpacked data directories of a release. */
+/** Runs a test on a folder with these data directories and files of a release. */
 async function withStored(
   release: string,
+  names: readonly string[],
   test: (folder: string, answers: Answers) => Promise<void>,
 ): Promise<void> {
   const folder = Deno.makeTempDirSync({ prefix: "trilog-stored-" });
   const kept = join(ROOT, "tests/releases", release);
   try {
-    unpackInto(folder, Deno.readFileSync(join(kept, "stored")));
+    unpackInto(folder, join(kept, "stored"), names);
     hideCopying(folder);
     await test(folder, JSON.parse(Deno.readTextFileSync(join(kept, "answers.json"))));
     assertEquals((await program.stop()).filter((status) => status !== 0), []);
@@ -193,7 +194,7 @@ function withoutExpiredKeys(answers: readonly Json[]): Json {
 
 function declareQueueTest(release: string, end: string, how: string): void {
   Deno.test(`the queue of ${release} opens, ${how}`, async () => {
-    await withStored(release, async (folder, { messages, groups, size }) => {
+    await withStored(release, [`queue-${end}`], async (folder, { messages, groups, size }) => {
       const { bootstrap, http } = await startQueue(join(folder, `queue-${end}`));
       // Retry, because clients use the brokers' old addresses until the brokers have registered
       // again.
@@ -235,7 +236,7 @@ function declareQueueTest(release: string, end: string, how: string): void {
 
 function declareApplicationTest(release: string, end: string, how: string): void {
   Deno.test(`the bank and the store of ${release} open, ${how}`, async () => {
-    await withStored(release, async (folder, { bank, store }) => {
+    await withStored(release, [`atm-${end}`, `kv-${end}`], async (folder, { bank, store }) => {
       const atm = await startNodes("atm", join(folder, `atm-${end}`));
       const kv = await startNodes("kv", join(folder, `kv-${end}`));
       const questions = "accounts\nhistory acc1\nhistory acc2\n";
@@ -256,7 +257,7 @@ function declareApplicationTest(release: string, end: string, how: string): void
 
 function declareProgramTests(release: string): void {
   Deno.test(`programs that use trilog/raft read the data that they stored with ${release}`, async () => {
-    await withStored(release, async (folder) => {
+    await withStored(release, ["raft"], async (folder) => {
       const applied = [0, 1, 2].map(() => [] as string[]);
       const network = new Network();
       const servers = applied.map((texts, me) => {
@@ -281,7 +282,7 @@ function declareProgramTests(release: string): void {
   });
 
   Deno.test(`the backup of ${release} is restored into a new cluster`, async () => {
-    await withStored(release, async (folder, { messages }) => {
+    await withStored(release, ["backup"], async (folder, { messages }) => {
       const { bootstrap } = await startQueue(join(folder, "new"));
       const cluster = ["--bootstrap", bootstrap];
       const restore = ["cluster", "restore", join(folder, "backup"), ...cluster];
@@ -315,7 +316,7 @@ async function startServer(folder: string, data: string) {
 function declareLevel2Tests(release: string): void {
   for (const data of ["server-clean", "server-hard"]) {
     Deno.test(`the transactions, jobs, compacted topic and users in ${data} of ${release} open`, async () => {
-      await withStored(release, async (folder, { server }) => {
+      await withStored(release, [data], async (folder, { server }) => {
         const { run, asUser } = await startServer(folder, data);
         assertEquals<unknown>(await eventually("the server", () => answersOfServer(run)), server);
         await eventually("the level to rise", () => run(["cluster", "level", "--raise"]));
@@ -326,7 +327,7 @@ function declareLevel2Tests(release: string): void {
   }
 
   Deno.test(`recover prepares a copy of the running server of ${release}`, async () => {
-    await withStored(release, async (folder) => {
+    await withStored(release, ["server-hard"], async (folder) => {
       await runOk(["recover", join(folder, "server-hard"), "--accept-loss"]);
       const { asUser } = await startServer(folder, "server-hard");
       const paid = await eventually("the server", () => asUser(["consume", "paid"]));
@@ -335,7 +336,7 @@ function declareLevel2Tests(release: string): void {
   });
 
   Deno.test(`the transactions, jobs, compacted topic and users in a backup of ${release} are restored`, async () => {
-    await withStored(release, async (folder, { server }) => {
+    await withStored(release, ["server-backup"], async (folder, { server }) => {
       const { run, asUser } = await startServer(folder, "new");
       await eventually(
         "the restore",
@@ -374,7 +375,7 @@ async function openWithoutLogin(folder: string, source: string) {
 function declareLevel3Tests(release: string): void {
   for (const source of ["level-3-clean", "level-3-hard", "level-3-backup"]) {
     Deno.test(`the jobs, schedules, keys, SQS queues and large message in ${source} of ${release} open`, async () => {
-      await withStored(release, async (folder, { level3 }) => {
+      await withStored(release, [source], async (folder, { level3 }) => {
         const { address, run, isBackup } = await openWithoutLogin(folder, source);
         const answers = await eventually("the server", () => answersOfLevel3(run, address));
         assertSame(answers as Json, isBackup ? withoutLockTokens(level3!) : level3!);
@@ -388,7 +389,7 @@ function declareLevel3Tests(release: string): void {
 function declareLevel4Tests(release: string): void {
   for (const source of ["level-4-clean", "level-4-hard", "level-4-backup"]) {
     Deno.test(`the results, steps, waits and children in ${source} of ${release} open`, async () => {
-      await withStored(release, async (folder, { level4 }) => {
+      await withStored(release, [source], async (folder, { level4 }) => {
         const isBackup = source.endsWith("backup");
         const { address, run, asUser } = await startServer(folder, isBackup ? "new" : source);
         if (isBackup) {
@@ -404,7 +405,7 @@ function declareLevel4Tests(release: string): void {
 
 function declareReplayTest(release: string, level: number): void {
   Deno.test(`the generated logs of level ${level} that ${release} has stored are replayed`, () =>
-    withStored(release, (folder) => {
+    withStored(release, [`level-${level}-logs`], (folder) => {
       const logs = Deno.readFileSync(join(folder, `level-${level}-logs`));
       return Promise.resolve(assertLogsReplay(logs));
     }));
@@ -413,7 +414,7 @@ function declareReplayTest(release: string, level: number): void {
 function declareLevel5Tests(release: string): void {
   for (const source of ["level-5-clean", "level-5-hard", "level-5-backup"]) {
     Deno.test(`the keys, histories, children and backup routine in ${source} of ${release} open`, async () => {
-      await withStored(release, async (folder, { level5 }) => {
+      await withStored(release, [source], async (folder, { level5 }) => {
         const { address, run, isBackup } = await openWithoutLogin(folder, source);
         const answers = await eventually("the server", () => answersOfLevel5(run, address));
         assertSame(answers as Json, level5!.data);
@@ -435,7 +436,7 @@ function declareLevel5Tests(release: string): void {
 function declareLevel6Tests(release: string): void {
   for (const source of ["level-6-clean", "level-6-hard", "level-6-backup"]) {
     Deno.test(`the job ids, offsets, reruns and repairable children in ${source} of ${release} open`, async () => {
-      await withStored(release, async (folder, { level6 }) => {
+      await withStored(release, [source], async (folder, { level6 }) => {
         const { address, run, isBackup } = await openWithoutLogin(folder, source);
         const answers = await eventually("the server", () => answersOfLevel6(run, address));
         assertSame(answers as Json, level6!);
@@ -445,7 +446,7 @@ function declareLevel6Tests(release: string): void {
   }
 
   Deno.test(`the closed cluster of ${release} stays closed until it is opened`, async () => {
-    await withStored(release, async (folder) => {
+    await withStored(release, ["level-6-closed"], async (folder) => {
       const { run } = await openWithoutLogin(folder, "level-6-closed");
       const opened = await eventually("the server", () => run(["cluster", "open", "--json"]));
       assertSame(JSON.parse(opened), { wasClosed: true });
@@ -457,7 +458,7 @@ function declareLevel6Tests(release: string): void {
 function declareLevel7Tests(release: string): void {
   for (const source of ["level-7-clean", "level-7-hard", "level-7-backup"]) {
     Deno.test(`the workflows, reruns and merged jobs in ${source} of ${release} finish`, async () => {
-      await withStored(release, async (folder, { level7 }) => {
+      await withStored(release, [source], async (folder, { level7 }) => {
         const { address, run } = await openWithoutLogin(folder, source);
         const answers = await eventually("the server", () => answersOfLevel7(run, address));
         assertSame(answers as Json, level7!);
@@ -467,7 +468,7 @@ function declareLevel7Tests(release: string): void {
   }
 
   Deno.test(`the jobs in replicas that only a creation record of ${release} holds finish`, async () => {
-    await withStored(release, async (folder) => {
+    await withStored(release, ["level-7-created"], async (folder) => {
       loseUnsyncedFiles(join(folder, "level-7-created"));
       const { address, run } = await openWithoutLogin(folder, "level-7-created");
       await eventually("the server", () => run(["topic", "describe", "created"]));
@@ -480,7 +481,7 @@ function declareLevel7Tests(release: string): void {
 function declareLevel8Tests(release: string): void {
   for (const source of ["level-8-clean", "level-8-hard", "level-8-backup"]) {
     Deno.test(`the versioned workflows and old batches in ${source} of ${release} open`, async () => {
-      await withStored(release, async (folder, { level8 }) => {
+      await withStored(release, [source], async (folder, { level8 }) => {
         const { address, run, isBackup } = await openWithoutLogin(folder, source);
         const answers = await eventually("the server", () => answersOfLevel8(run, address));
         assertSame(answers as Json, level8!);
@@ -494,7 +495,7 @@ function declareLevel8Tests(release: string): void {
 function declareLevel9Tests(release: string): void {
   for (const source of ["level-9-clean", "level-9-hard", "level-9-backup"]) {
     Deno.test(`the large values, closed waits and jumped offsets in ${source} of ${release} open`, async () => {
-      await withStored(release, async (folder, { level9 }) => {
+      await withStored(release, [source], async (folder, { level9 }) => {
         const { address, run, isBackup } = await openWithoutLogin(folder, source);
         const answers = await eventually("the server", () => answersOfLevel9(run, address));
         assertSame(answers as Json, level9!);
@@ -504,14 +505,18 @@ function declareLevel9Tests(release: string): void {
   }
 
   Deno.test(`a snapshot of trilog/raft of ${release} keeps the values that JSON would change`, () =>
-    withStored(release, (folder) => assertLibrarySnapshotOpens(join(folder, "level-9-library"))));
+    withStored(
+      release,
+      ["level-9-library"],
+      (folder) => assertLibrarySnapshotOpens(join(folder, "level-9-library")),
+    ));
   declareReplayTest(release, 9);
 }
 
 function declareLevel10Tests(release: string): void {
   for (const source of ["level-10-clean", "level-10-hard", "level-10-backup"]) {
     Deno.test(`the singleton jobs and queued signals in ${source} of ${release} finish`, async () => {
-      await withStored(release, async (folder, { level10 }) => {
+      await withStored(release, [source], async (folder, { level10 }) => {
         const { address, run } = await openWithoutLogin(folder, source);
         const answers = await eventually("the server", () => answersOfLevel10(run, address));
         assertSame(answers as Json, level10!);

@@ -23,7 +23,7 @@ const { test } = skippedIf(!hasSources(LEVEL_1_RELEASE));
 
 test(`data that ${LEVEL_1_RELEASE} modified and then refused opens with all its messages`, async (harness) => {
   const folder = harness.temporaryDirectory();
-  unpackInto(folder, Deno.readFileSync(join(FIRST, "stored")));
+  unpackInto(folder, join(FIRST, "stored"));
   const { messages } = JSON.parse(Deno.readTextFileSync(join(FIRST, "answers.json")));
   const released = await buildReleased(folder, LEVEL_1_RELEASE);
   const address = () => `127.0.0.1:${freePort()}`;

@@ -67,7 +67,7 @@ export const STORED_LINES = [
 /** Returns a cluster that has the stored files and new addresses, and has not been started. */
 export function storedCluster(file = "level_8"): Cluster {
   const cluster = new Cluster("abc");
-  unpackInto(cluster.root, Deno.readFileSync(join(STORED, file)));
+  unpackInto(cluster.root, join(STORED, file));
   return cluster;
 }
 
