@@ -6,7 +6,15 @@
 
 import { assert, assertEquals } from "@std/assert";
 import { eventually, freeAddress, withHarness } from "../../tools/harness/harness.ts";
-import { buildReleased, hasSources, LEVEL_2_RELEASE, LEVEL_4_RELEASE, RELEASES } from "./builds.ts";
+import { sweepCases } from "../runner/sweeps.ts";
+import {
+  buildReleased,
+  hasSources,
+  LEVEL_2_RELEASE,
+  LEVEL_4_RELEASE,
+  PREVIOUS_RELEASE,
+  RELEASES,
+} from "./builds.ts";
 import { Program } from "./program.ts";
 
 const WORK = "topics/accounts/groups/accounts";
@@ -69,7 +77,11 @@ async function assertJobsFinish(address: string, hasSteps: boolean): Promise<voi
   assertEquals((await post(address, `${WORK}/take`, {})).jobs, []);
 }
 
-for (const release of RELEASES.slice(RELEASES.indexOf(LEVEL_2_RELEASE))) {
+/** The first release with work groups, the first with steps, and the previous one. */
+const SAMPLE = [LEVEL_2_RELEASE, LEVEL_4_RELEASE, PREVIOUS_RELEASE];
+const WITH_WORK_GROUPS = RELEASES.slice(RELEASES.indexOf(LEVEL_2_RELEASE));
+
+for (const release of sweepCases(WITH_WORK_GROUPS, (release) => SAMPLE.includes(release))) {
   const hasSteps = RELEASES.indexOf(release) >= RELEASES.indexOf(LEVEL_4_RELEASE);
   Deno.test(`the unfinished jobs of ${release} keep their order, attempts and steps`, {
     ignore: !hasSources(release),
