@@ -19,7 +19,7 @@ const SLOW: Duration = { wallSeconds: 8, processorSeconds: 3 };
  * The processor time of the fast files, apart from the main tests. When new tests exceed it, the
  * longest of these files become slow, so that `deno task test` does not grow with the project.
  */
-export const FAST_BUDGET_SECONDS = 54;
+export const FAST_BUDGET_SECONDS = 30;
 
 /** The durations that are assumed for files that have not been measured. */
 const UNMEASURED_FAST: Duration = { wallSeconds: 1, processorSeconds: 1 };
