@@ -1,8 +1,12 @@
 /** These tests check which changes make CI repeat a test, and which results it remembers. */
 
-import { assertEquals, assertNotEquals } from "@std/assert";
-import { allTestFiles } from "../runner/test_files.ts";
+import { assert, assertEquals, assertNotEquals } from "@std/assert";
+import { existsSync } from "@std/fs";
+import { join } from "@std/path";
+import { ROOT } from "../../tools/harness/repository.ts";
+import { allTestFiles, sumOf } from "../runner/test_files.ts";
 import { temporaryDirectory } from "../support/surroundings.ts";
+import { EXTENDED, PLAIN_BUDGET_SECONDS } from "./extended.ts";
 import { hashOf, Inputs } from "./inputs.ts";
 import { Memory } from "./memory.ts";
 import { partOf, PARTS } from "./parts.ts";
@@ -86,4 +90,19 @@ Deno.test("every part has tests, and each page of the manual is a test of its ow
   assertEquals(byPart.get("manual-general")!.filter((path) => /^README|pages_test/.test(path)), [
     "README.md",
   ]);
+});
+
+Deno.test("the subject of each extended test has a test in the plain run", () => {
+  const paths = new Set(allTestFiles().map(({ path }) => path));
+  for (const [extended, plain] of EXTENDED) {
+    assert(existsSync(join(ROOT, extended)), `${extended} does not exist`);
+    assert(paths.has(plain) && !EXTENDED.has(plain), `${plain} is not in the plain run`);
+  }
+});
+
+Deno.test("the plain run stays within its budget of processor time", () => {
+  const plain = allTestFiles().filter(({ path }) => !EXTENDED.has(path));
+  const seconds = Math.round(sumOf(plain, (file) => file.processorSeconds));
+  const advice = "Make tests cheaper, or add some to tests/ci/extended.ts";
+  assert(seconds <= PLAIN_BUDGET_SECONDS, `The plain run takes ${seconds} s. ${advice}.`);
 });

@@ -2,6 +2,7 @@
  * This script runs the parts of CI that its arguments name, or all of them. `.ci/run` calls it.
  *
  *     --changed     skips the tests that have passed with the same inputs
+ *     --plain       omits the extended tests (extended.ts)
  *     --remaining   omits the files that have just passed completely in the README's test command
  *     --list        prints what would run, and runs nothing
  */
@@ -17,6 +18,7 @@ import { summaryOf } from "../runner/report.ts";
 import { runFiles } from "../runner/schedule.ts";
 import { allTestFiles } from "../runner/test_files.ts";
 import { enterWorkspace } from "../../tools/harness/workspace.ts";
+import { EXTENDED } from "./extended.ts";
 import { hashOf, Inputs } from "./inputs.ts";
 import { describeMachine } from "./machine.ts";
 import { Memory } from "./memory.ts";
@@ -53,7 +55,7 @@ function planOf(name: string, dueCount: number, count: number): string {
 }
 
 const options = parseArgs(Deno.args, {
-  boolean: ["changed", "remaining", "list"],
+  boolean: ["changed", "plain", "remaining", "list"],
   unknown: (word) => !word.startsWith("-") || refuse(`${word} is unknown; see tests/ci/run.ts`),
 });
 const parts = new Set(options._.length > 0 ? options._.map(String).flatMap(partsNamed) : PARTS);
@@ -63,7 +65,7 @@ const completed = options.remaining && existsSync(COMPLETED)
   ? Deno.readTextFileSync(COMPLETED).split("\n")
   : [];
 const tests = [...files.map(({ path }) => path), ...FORM_SCRIPTS.keys()]
-  .filter((test) => !completed.includes(test));
+  .filter((test) => !completed.includes(test) && !(options.plain && EXTENDED.has(test)));
 const due = [...parts].flatMap((part) => {
   const own = tests.filter((test) => partOf(test) === part);
   const changed = own.filter((test) => !(options.changed && memory?.hasPassed(test)));
@@ -94,5 +96,8 @@ await Promise.all([
   }),
 ]);
 if (tree?.hasChanged()) console.log("A file has changed, so later results were not remembered.");
+if (options.plain) {
+  console.log(`The ${EXTENDED.size} files of extended tests have not run; .ci/run all runs them.`);
+}
 console.log(summaryOf(results, performance.now() / 1_000));
 if (results.some(({ failed }) => failed.length > 0)) Deno.exitCode = 1;
