@@ -1,4 +1,4 @@
-/** These tests check which changes make CI repeat a test, and which results it remembers. */
+/** These tests check which tests CI runs or repeats, and which results it remembers. */
 
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { existsSync } from "@std/fs";
@@ -100,7 +100,7 @@ Deno.test("the subject of each extended test has a test in the plain run", () =>
   }
 });
 
-Deno.test("the plain run stays within its budget of processor time", () => {
+Deno.test("the plain run stays within its budget of CPU time", () => {
   const plain = allTestFiles().filter(({ path }) => !EXTENDED.has(path));
   const seconds = Math.round(sumOf(plain, (file) => file.processorSeconds));
   const advice = "Make tests cheaper, or add some to tests/ci/extended.ts";

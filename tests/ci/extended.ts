@@ -3,13 +3,12 @@
  * tests. `.ci/run all` and `.ci/run PART` run them, and GitHub therefore does at every push.
  */
 
-/** The limit for all other files, in the processor seconds of `tests/durations.txt`. */
+/** The limit for all other files, in the CPU seconds of `tests/durations.txt`. */
 export const PLAIN_BUDGET_SECONDS = 3_000;
 
 /**
- * Each key is a test of the plain run, and its values are extended tests that search the same
- * subject in more depth. The paths of test files are relative to the folder `tests`, and omit
- * `_test.ts`.
+ * Each key is a test of the plain run, which covers a part of what its values, the extended tests,
+ * check. The paths of test files are relative to the folder `tests`, and omit `_test.ts`.
  */
 const BY_SUBJECT: Readonly<Record<string, readonly string[]>> = {
   "broker/compaction": ["e2e/core/compaction"],

@@ -31,7 +31,7 @@ export function packFolder(folder: string): Uint8Array {
 
 type PackedFile = [path: string, content: Uint8Array];
 
-/** A release stores up to 300 MB, and the tests of one release follow each other. */
+/** A release may store over 300 MB, and the tests of one release follow each other. */
 let latest: { readonly file: string; readonly files: readonly PackedFile[] } | undefined;
 
 function filesIn(file: string): readonly PackedFile[] {
